@@ -105,23 +105,44 @@ impl Dialler {
                 () = doubted.notified() => {}
             }
             self.clients.lock().replica(self.replica).doubt();
-            while let Err(_unreached) = self.dial().await.map(|next| connection = next) {
-                self.clients.lock().replica(self.replica).doubt();
-                let pause = self.absence();
-                tokio::select! {
-                    end = connection.ended() => return end,
-                    () = tokio::time::sleep(pause) => {}
-                    () = wanted.notified() => {}
+            // One attempt tells the whole process whether the report is true.
+            let mut waits = self.is_told();
+            connection = loop {
+                if waits {
+                    let pause = self.absence();
+                    tokio::select! {
+                        end = connection.ended() => return end,
+                        () = tokio::time::sleep(pause) => {}
+                        () = wanted.notified() => {}
+                    }
                 }
-            }
+                waits = true;
+                // A handshake with a former leader would hold up one with the next. QUIC ends this connection if it is dead.
+                if self.is_told() && !self.leads() {
+                    continue;
+                }
+                match self.dial().await {
+                    Ok(next) => break next,
+                    Err(_unreached) => self.clients.lock().replica(self.replica).doubt(),
+                }
+            };
             self.persistence.reset();
         }
     }
 
     /// How long to wait while nothing listens at the port.
     fn absence(&mut self) -> Duration {
-        let is_told = self.clients.lock().search.is_told_of(self.replica);
-        self.persistence.absence(is_told)
+        self.persistence.absence(self.is_told())
+    }
+
+    /// Whether another connection of this process finds out when the replica can be used, and tells.
+    fn is_told(&self) -> bool {
+        self.clients.lock().search.is_told_of(self.replica)
+    }
+
+    fn leads(&self) -> bool {
+        let leader = self.clients.lock().search.leader();
+        leader.is_some_and(|(_, leader)| leader == self.replica)
     }
 
     /// Tries every address of the replica.
@@ -141,6 +162,11 @@ impl Dialler {
     }
 
     async fn dial_at(&self, address: SocketAddr) -> Result<Calling, HandshakeError> {
+        // Whoever searches for all others does not wait behind them.
+        let _turn = match self.is_told() {
+            true => Some(self.orders.turn_for_handshake(self.replica).await),
+            false => None,
+        };
         let mut local = self.local;
         local.timeout = self.persistence.timeout(local.timeout);
         let mut calling = self.orders.call(Callee {

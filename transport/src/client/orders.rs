@@ -1,16 +1,21 @@
 //! What the tasks of clients want from the task that drives their connections.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use synod_engine::ids::ReplicaId;
 use tokio::sync::oneshot::error::TryRecvError;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::refusal::Refusal;
 use super::shared::Shared;
 use super::siblings::Siblings;
 use crate::handshake::{HandshakeError, Local};
+
+/// Handshakes that a process has under way with one replica: twice the places that a replica has for one network, so that none of those is idle.
+/// If thousands began at once, their process would do nothing but begin them, give them up, and begin them again.
+pub const HANDSHAKES_MAX: usize = 64;
 
 /// Everything that was ordered since the last turn of the driving task.
 #[derive(Default)]
@@ -19,6 +24,8 @@ pub struct Orders {
     pub news: Notify,
     /// All connections of this process.
     pub siblings: Siblings,
+    /// Each replica has its own, so that one that is silent keeps nobody from the others.
+    handshakes: Mutex<HashMap<ReplicaId, Arc<Semaphore>>>,
 }
 
 #[derive(Default)]
@@ -69,6 +76,16 @@ pub struct Calling {
 }
 
 impl Orders {
+    /// Waits until a handshake with this replica may begin, in the order in which that was asked. The next one may when the result is dropped.
+    pub async fn turn_for_handshake(&self, replica: ReplicaId) -> OwnedSemaphorePermit {
+        let places = {
+            let mut all = self.handshakes.lock().expect("no holder of orders panics");
+            let new = || Arc::new(Semaphore::new(HANDSHAKES_MAX));
+            Arc::clone(all.entry(replica).or_insert_with(new))
+        };
+        places.acquire_owned().await.expect("nobody closes it")
+    }
+
     pub fn call(self: &Arc<Orders>, to: Callee) -> Calling {
         let (answer, answered) = oneshot::channel();
         let (end, ended) = oneshot::channel();

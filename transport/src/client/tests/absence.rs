@@ -9,7 +9,7 @@ use super::{CLUSTER, REPLICA, address, identities, search};
 use crate::MTU_MIN;
 use crate::client::connection::Dialler;
 use crate::client::connections::local;
-use crate::client::orders::{Orders, Waiting};
+use crate::client::orders::{Call, HANDSHAKES_MAX, Orders, Waiting};
 use crate::client::persistence::Persistence;
 use crate::client::shared::Shared;
 use crate::endpoint::client_config;
@@ -56,6 +56,16 @@ impl Process {
             orders,
             _up: Vec::new(),
         }
+    }
+
+    /// The calls that are made until no task has anything to do.
+    async fn calls(&self) -> Vec<Call> {
+        for _ in 0..self.clients.len() + 10 {
+            tokio::task::yield_now().await;
+        }
+        let mut taken = Waiting::default();
+        self.orders.take(&mut taken);
+        taken.calls
     }
 
     /// Answers calls until this client has made so many. Nothing listens at the port, except that the last client was
@@ -116,4 +126,30 @@ async fn only_those_who_search_look_whether_a_replica_is_back() {
     process.clients[1].0.search();
     process.until_called(1, calls + ATTEMPTS).await;
     assert!(process.clients[2].1 <= 2 + 2 * ATTEMPTS / 5);
+}
+
+/// Ten thousand that all began at once took longer than their commands may wait, and so did ten thousand that all asked a closed port.
+#[tokio::test]
+async fn many_connections_of_a_process_take_turns() {
+    let process = Process::new(3 * HANDSHAKES_MAX + 1);
+    let searching = &process.clients[3 * HANDSHAKES_MAX].0;
+    searching.search();
+    let is_searching = |call: &Call| Arc::ptr_eq(&call.to.clients, searching);
+    let mut up = Vec::new();
+    for round in 0..3 {
+        let calls = process.calls().await;
+        let first = usize::from(round == 0);
+        assert_eq!(calls.iter().filter(|it| is_searching(it)).count(), first);
+        assert_eq!(calls.len(), HANDSHAKES_MAX + first);
+        for call in calls {
+            let _ = call.answered.send(Ok(()));
+            up.push((call.doubted, call.ended));
+        }
+    }
+    assert!(process.calls().await.is_empty());
+    for (doubted, _) in &up {
+        doubted.notify_one();
+    }
+    let calls = process.calls().await;
+    assert_eq!(calls.iter().map(is_searching).collect::<Vec<_>>(), [true]);
 }
