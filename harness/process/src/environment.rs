@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 
+use crate::control_groups::ControlGroups;
 use crate::proc_fs::{kibibytes, value};
 
 const UNKNOWN: &str = "unknown";
@@ -43,11 +44,30 @@ pub struct Environment {
     pub cpu: String,
     pub cores: usize,
     pub memory_bytes: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_quota_cores: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_limit_bytes: Option<u64>,
     pub governor: String,
     pub data: Disk,
     pub rustc: String,
     pub build_profile: String,
     pub commit: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calibration: Option<Calibrated>,
+}
+
+/// What `synod calibrate` last found on a machine.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Calibrated {
+    pub unix_time_s: u64,
+    pub problems: Vec<String>,
+    pub throughput_scatter: f64,
+    pub p50_scatter: f64,
+    pub p99_scatter: f64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub throttled_syncs_per_s: Option<u64>,
+    pub disk_bytes_per_s: u64,
 }
 
 /// The file system under a directory, and the device under that.
@@ -66,18 +86,29 @@ impl Environment {
         let cpuinfo = read("/proc/cpuinfo");
         let cpu = value(&cpuinfo, "model name").unwrap_or(UNKNOWN);
         let build = Build::current();
+        let memory_bytes = kibibytes(&read("/proc/meminfo"), "MemTotal").unwrap_or(0);
+        let groups = ControlGroups::own();
+        let memory_limit = groups.memory_limit().map(|(bytes, _)| bytes);
         Environment {
             kernel: line("/proc/sys/kernel/osrelease"),
             architecture: std::env::consts::ARCH.into(),
             cpu: cpu.to_owned(),
             cores: std::thread::available_parallelism().map_or(0, |cores| cores.get()),
-            memory_bytes: kibibytes(&read("/proc/meminfo"), "MemTotal").unwrap_or(0),
+            memory_bytes,
+            cpu_quota_cores: groups.cpu_quota_cores(),
+            memory_limit_bytes: memory_limit.filter(|bytes| *bytes < memory_bytes),
             governor: line("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
             data: Disk::of(data),
             rustc: build.rustc.into(),
             build_profile: build.profile.into(),
             commit: build.commit.into(),
+            calibration: None,
         }
+    }
+
+    /// Whether what was found out about one holds for the other, whatever was built there.
+    pub fn is_same_machine(&self, other: &Environment) -> bool {
+        self.summary() == other.summary()
     }
 
     /// Reasons why figures of this machine or build would mislead.
@@ -98,16 +129,31 @@ impl Environment {
         if self.governor == "powersave" {
             caveats.push("the CPU governor is powersave: figures will vary".into());
         }
+        if let Some(cores) = self.cpu_quota_cores {
+            caveats.push(format!(
+                "a control group allows {cores} cores: beyond that everything stands still for a while, which shows in the tails"
+            ));
+        }
+        let calibrated = self.calibration.iter().flat_map(|it| &it.problems);
+        caveats.extend(calibrated.map(|problem| format!("the last calibration found: {problem}")));
         caveats
     }
 
     /// One line for a report.
     pub fn summary(&self) -> String {
+        let cores = self
+            .cpu_quota_cores
+            .map(|cores| format!(", limited to {cores} cores"));
+        let memory = self
+            .memory_limit_bytes
+            .map(|bytes| format!(", limited to {} MiB", bytes >> 20));
         format!(
-            "{} x {}, {} GiB, {} on {} ({}), kernel {}",
+            "{} x {}{}, {} GiB{}, {} on {} ({}), kernel {}",
             self.cores,
             self.cpu,
+            cores.unwrap_or_default(),
             self.memory_bytes >> 30,
+            memory.unwrap_or_default(),
             self.data.filesystem,
             self.data.device,
             self.data.scheduler,

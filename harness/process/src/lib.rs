@@ -11,8 +11,10 @@
     deny(clippy::print_stdout, clippy::print_stderr, clippy::unwrap_used)
 )]
 
+pub mod child;
 #[cfg(feature = "clap")]
 pub mod command_line;
+pub mod control_groups;
 pub mod counter_fd;
 pub mod environment;
 pub mod failure;
@@ -20,6 +22,7 @@ pub mod input;
 pub mod interrupt;
 mod lines;
 pub mod log;
+pub mod machine_time;
 pub mod memory_copies;
 pub mod memory_limit;
 pub mod numbers;

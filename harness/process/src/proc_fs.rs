@@ -1,13 +1,22 @@
 //! What the kernel says about processes in the files under `/proc`.
 
+use std::collections::BTreeMap;
+
+/// Marks a thread of the kernel among the flags of a process (`PF_KTHREAD`).
+const OF_KERNEL: u64 = 0x0020_0000;
+
 /// A process as `/proc/PID/stat` has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stat {
     /// `R` is running, `S` sleeping, `T` stopped, `Z` ended without being waited for.
     pub state: char,
     pub parent: i32,
+    /// It is a thread of the kernel, and no program.
+    pub is_of_kernel: bool,
     /// User and system time, in the kernel's ticks of (usually) 10 ms.
     pub cpu_ticks: u64,
+    /// The same of its children that have ended and were waited for.
+    pub children_ticks: u64,
     /// When it began, in ticks since the machine did.
     pub started_ticks: u64,
 }
@@ -26,10 +35,26 @@ impl Stat {
         Some(Stat {
             state: fields.first()?.chars().next()?,
             parent: fields.get(1)?.parse().ok()?,
+            is_of_kernel: number(6)? & OF_KERNEL != 0,
             cpu_ticks: number(11)? + number(12)?,
+            children_ticks: number(13)? + number(14)?,
             started_ticks: number(19)?,
         })
     }
+}
+
+/// All processes that can be seen, by their ids.
+pub fn all_processes() -> BTreeMap<i32, Stat> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    ids.filter_map(|id| Some((id, Stat::of(id)?))).collect()
+}
+
+/// Whether a process is `ancestor`, or was started by it or by one of its descendants.
+pub fn descends_from(processes: &BTreeMap<i32, Stat>, id: i32, ancestor: i32) -> bool {
+    let line = std::iter::successors(Some(id), |id| Some(processes.get(id)?.parent));
+    // The list was not made at one moment, so an id that is used again may close a circle.
+    line.take(processes.len() + 1).any(|id| id == ancestor)
 }
 
 /// The value of the first line `NAME: VALUE`, as in `/proc/PID/status`, `/proc/PID/io` and `/proc/cpuinfo`.
@@ -57,11 +82,13 @@ mod tests {
 
     #[test]
     fn a_name_with_brackets_and_blanks_does_not_shift_the_fields() {
-        let stat = "42 (a) b) S 17 1 1 0 -1 4194304 10 20 30 40 700 50 0 0 20 0 1 0 100 1 1";
+        let stat = "42 (a) b) S 17 1 1 0 -1 4194304 10 20 30 40 700 50 3 4 20 0 1 0 100 1 1";
         let expected = Stat {
             state: 'S',
             parent: 17,
+            is_of_kernel: false,
             cpu_ticks: 750,
+            children_ticks: 7,
             started_ticks: 100,
         };
         assert_eq!(Stat::parse(stat), Some(expected));

@@ -4,13 +4,13 @@
 //! large beside what differs from start to start (the seeds of hash maps, where memory is mapped).
 
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
+use synod_process::child::{self, Stderr};
 use synod_process::environment::Build;
-use synod_process::failure::{one_line, usage};
+use synod_process::failure::usage;
 use synod_process::interrupt;
 use synod_process::output::{say, write_whole};
 use synod_process::progress::Progress;
@@ -23,7 +23,6 @@ const COMMANDS: u64 = 32_768;
 /// Commands of the longer run. They still fit into one segment of the loop's WAL.
 const COMMANDS_LONG: u64 = 4 * COMMANDS;
 const SCHEMA_VERSION: u32 = 1;
-const POLL: Duration = Duration::from_millis(50);
 /// glibc copies and clears longer ranges by one repeated instruction, which callgrind counts once per byte: bytes would
 /// outweigh everything else. With these it uses its vector loops for all lengths.
 const TUNABLES: &str =
@@ -129,45 +128,30 @@ fn count(commands: u64) -> anyhow::Result<u64> {
     let own = std::env::current_exe().context("the path of this program is unknown")?;
     let folder = tempfile::tempdir().context("no temporary folder")?;
     let out = folder.path().join("callgrind.out");
-    let child = Command::new("valgrind")
+    let mut valgrind = Command::new("valgrind");
+    valgrind
         .args(["--tool=callgrind", "--error-exitcode=99"])
         .arg(format!("--callgrind-out-file={}", out.display()))
         .arg(own)
         .args(["replay-loop", "--commands", &commands.to_string()])
-        .env("GLIBC_TUNABLES", TUNABLES)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(|error| {
-            usage(format!(
-                "valgrind does not start ({error}); remedy: install it (Debian: `apt install valgrind`)"
-            ))
-        })?;
-    let output = finish(child)?;
-    let text = std::fs::read_to_string(&out);
-    let errors = String::from_utf8_lossy(&output.stderr);
+        .env("GLIBC_TUNABLES", TUNABLES);
+    let output = child::output(&mut valgrind, Stderr::Kept).map_err(|error| {
+        match interrupt::is_heard() {
+            true => error,
+            false => usage(format!(
+                "{error}; remedy: install it (Debian: `apt install valgrind`)"
+            )),
+        }
+    })?;
     anyhow::ensure!(
         output.status.success(),
         "callgrind ended with {}: {}",
         output.status,
-        one_line(errors.lines().last().unwrap_or(""))
+        child::complaint(&output)
     );
+    let text = std::fs::read_to_string(&out);
     let text = text.with_context(|| format!("{}: cannot be read", out.display()))?;
     total(&text).context("callgrind wrote no total")
-}
-
-/// Waits until valgrind ends, or ends it after a signal, so that the folder of its output is removed in any case.
-fn finish(mut child: Child) -> anyhow::Result<Output> {
-    while child.try_wait().context("valgrind was lost")?.is_none() {
-        if let Err(interrupted) = interrupt::check() {
-            child.kill()?;
-            child.wait()?;
-            return Err(interrupted);
-        }
-        std::thread::sleep(POLL);
-    }
-    child.wait_with_output().context("valgrind was lost")
 }
 
 /// `totals: N`, or `summary: N` of older versions.

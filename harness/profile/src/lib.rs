@@ -13,7 +13,7 @@
 
 pub mod arguments;
 mod flame;
-mod instructions;
+pub mod instructions;
 mod observer;
 mod perf;
 mod processes;

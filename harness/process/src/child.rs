@@ -1,0 +1,96 @@
+//! Runs another program to its end, for a command that consists of others.
+
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+use anyhow::Context;
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::failure::{one_line, usage};
+use crate::{interrupt, log};
+
+const POLL: Duration = Duration::from_millis(20);
+
+/// What becomes of a program's stderr.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stderr {
+    /// Its progress is ours.
+    Shown,
+    Kept,
+}
+
+/// This program, under the name that its results record.
+pub fn synod() -> anyhow::Result<Command> {
+    let own = std::env::current_exe().context("the path of this program is unknown")?;
+    let mut command = Command::new(own);
+    command.arg0("synod");
+    Ok(command)
+}
+
+/// Returns when the program has ended, whatever its exit code. After a signal, it is told to end and has its time to clean up.
+pub fn output(command: &mut Command, stderr: Stderr) -> anyhow::Result<Output> {
+    interrupt::check()?;
+    let name = command.get_program().display().to_string();
+    // Unlike a pipe, a file is never full.
+    let file = || tempfile::tempfile().context("no temporary file");
+    let (out, errors) = (file()?, file()?);
+    command.stdin(Stdio::null()).stdout(out.try_clone()?);
+    match stderr {
+        Stderr::Shown => log::flush(),
+        Stderr::Kept => drop(command.stderr(errors.try_clone()?)),
+    }
+    let started = command.spawn();
+    let mut child = started.map_err(|error| usage(format!("{name} does not start: {error}")))?;
+    let lost = || format!("{name} was lost");
+    while child.try_wait().with_context(lost)?.is_none() {
+        if interrupt::is_heard() {
+            kill_process(Pid::from_child(&child), Signal::TERM).with_context(lost)?;
+            break;
+        }
+        std::thread::sleep(POLL);
+    }
+    let status = child.wait().with_context(lost)?;
+    interrupt::check()?;
+    Ok(Output {
+        status,
+        stdout: content(out)?,
+        stderr: content(errors)?,
+    })
+}
+
+/// The last thing that a program said, which is why it failed.
+pub fn complaint(output: &Output) -> String {
+    let errors = String::from_utf8_lossy(&output.stderr);
+    match errors.lines().last() {
+        Some(line) => one_line(line),
+        None => format!("it ended with {}", output.status),
+    }
+}
+
+fn content(mut file: File) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.rewind()?;
+    file.read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_than_a_pipe_holds_arrives_and_so_does_the_complaint() {
+        let script = "head -c 300000 /dev/zero; echo a >&2; echo why >&2; exit 3";
+        let ended = output(Command::new("sh").args(["-c", script]), Stderr::Kept).unwrap();
+        assert_eq!(
+            (ended.status.code(), ended.stdout.len()),
+            (Some(3), 300_000)
+        );
+        assert_eq!(complaint(&ended), "why");
+        let missing = output(&mut Command::new("no-such-program"), Stderr::Kept);
+        assert!(missing.unwrap_err().to_string().contains("no-such-program"));
+    }
+}
