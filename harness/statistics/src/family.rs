@@ -56,18 +56,19 @@ impl Family {
         }
     }
 
-    /// How many runs on each side find a change of the share `effect` in nine of ten cases, if runs go on to scatter as
-    /// these did. `None` if that is too many.
-    pub fn runs_to_find(self, effect: f64, difference: &Difference) -> Option<u32> {
-        let wanted = (1.0 + effect).ln();
-        let scatter = difference.scatter;
-        let are_enough = |runs: u32| {
-            let degrees = (2.0 * f64::from(runs) - 3.0).max(1.0);
-            let error = scatter * (2.0 / f64::from(runs)).sqrt();
-            let decided = super::student_quantile((1.0 + self.confidence) / 2.0, degrees);
-            let found = super::student_quantile(POWER, degrees);
-            (decided + found) * error <= wanted
-        };
+    /// The smallest change, as a share, that so many runs on each side find in nine of ten cases, if the logarithms of runs have the standard
+    /// deviation `scatter`.
+    pub fn smallest_change(self, runs: u32, scatter: f64) -> f64 {
+        let degrees = (2.0 * f64::from(runs) - 3.0).max(1.0);
+        let error = scatter * (2.0 / f64::from(runs)).sqrt();
+        let decided = super::student_quantile((1.0 + self.confidence) / 2.0, degrees);
+        let found = super::student_quantile(POWER, degrees);
+        ((decided + found) * error).exp_m1()
+    }
+
+    /// How many runs on each side find a change of the share `effect` in the same way. `None` if that is too many.
+    pub fn runs_to_find(self, effect: f64, scatter: f64) -> Option<u32> {
+        let are_enough = |runs: u32| self.smallest_change(runs, scatter) <= effect;
         if !are_enough(RUNS_MAX) {
             return None;
         }

@@ -3,10 +3,13 @@
 //! Runs are the unit: what scatters is the run, not the command. One rule judges everywhere: geometric means of runs are
 //! compared by Welch's t-test on logarithms, and all verdicts of one table are corrected together ([`Family`]). How much
 //! runs scatter is learned from the runs at hand and never assumed, so nothing can be concluded from a single run.
+//! [`Growth`] finds the law by which a figure follows a size, and [`change_points`] where a series of them changes its level.
 //!
 //! Absent: files and formats. Begin with [`Family`].
 
+mod changes;
 mod family;
+mod growth;
 mod median;
 mod student;
 #[cfg(test)]
@@ -16,8 +19,10 @@ use serde::{Deserialize, Serialize};
 
 use student::student_quantile;
 
+pub use changes::{ChangePoint, change_points};
 pub use family::{Family, geometric_mean};
-pub use student::Difference;
+pub use growth::{Growth, Law};
+pub use student::{Difference, scatter};
 
 /// The share of tables without a false verdict, and the least that an interval of a median covers if the runs suffice.
 pub const CONFIDENCE: f64 = 0.95;

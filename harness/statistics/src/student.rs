@@ -57,6 +57,23 @@ impl Difference {
     }
 }
 
+/// How much runs scatter: the standard deviation of their logarithms. `None` of fewer than two, or if one is not above 0.
+pub fn scatter(figures: &[f64]) -> Option<f64> {
+    Some(moments_of_logs(figures)?.1.sqrt())
+}
+
+/// The same within several groups, with its degrees of freedom. `None` if none of them has two figures.
+pub fn pooled_scatter<'a>(groups: impl Iterator<Item = &'a [f64]>) -> Option<(f64, f64)> {
+    let (mut squares, mut degrees) = (0.0, 0.0);
+    for group in groups {
+        if let Some((_, variance)) = moments_of_logs(group) {
+            squares += variance * (group.len() - 1) as f64;
+            degrees += (group.len() - 1) as f64;
+        }
+    }
+    (degrees > 0.0).then(|| ((squares / degrees).sqrt(), degrees))
+}
+
 /// Mean and variance of at least two figures.
 fn moments_of_logs(figures: &[f64]) -> Option<(f64, f64)> {
     let usable = |figure: &f64| *figure > 0.0 && figure.is_finite();

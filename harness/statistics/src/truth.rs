@@ -73,7 +73,7 @@ fn found_with_runs_asked_for(
         let mut random = SplitMix64::new(0xab00 + trial);
         let mut pilot = || noise.runs(0, 5, &mut random);
         let difference = Difference::between(&pilot(), &pilot()).unwrap();
-        let Some(count) = family.runs_to_find(effect, &difference) else {
+        let Some(count) = family.runs_to_find(effect, difference.scatter) else {
             continue;
         };
         made += u64::from(count);

@@ -69,7 +69,7 @@ fn undecided(ratio: &Ratio, difference: &Difference, family: Family, threshold: 
     // The interval's half width is what would have been told from nothing.
     let detectable = ratio.high / ratio.ratio - 1.0;
     let effect = if threshold > 0.0 { threshold } else { 0.05 };
-    let more = match family.runs_to_find(effect, difference) {
+    let more = match family.runs_to_find(effect, difference.scatter) {
         Some(runs) => format!("{} runs on each side would find {}", runs, percent(effect)),
         None => format!("runs scatter too much to find {}", percent(effect)),
     };
