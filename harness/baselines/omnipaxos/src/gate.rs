@@ -2,7 +2,7 @@
 //!
 //! The library counts a leader's own accept when the entry is appended, not when it is durable, and its storage is
 //! synchronous. Syncing inside of it would put the leader's sync and the replication in series. So the gate holds
-//! back what proves something: acknowledgements that come in, as far as they are ahead of the replica's disk, and promises,
+//! back what proves something: acknowledgements that come in, as far as they are ahead of what a majority of disks has, and promises,
 //! prepares and acknowledgements that go out, until their records are on it. Entries leave at once.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -53,10 +53,28 @@ impl Gate {
         }
     }
 
-    /// The acknowledgements that the replica's disk covers now, where they are news.
-    pub fn release_incoming(&mut self, to: NodeId, durable_idx: usize) -> Vec<Message<Batch>> {
-        let news = self.incoming.iter_mut().filter_map(|(from, held)| {
-            let accepted_idx = held.accepted_idx.min(durable_idx);
+    /// The acknowledgements for `ballot` as far as a majority of the `replicas` disks covers them, where they are news. The replica's own disk,
+    /// which has `durable_idx`, is one of them and need not be in that majority.
+    pub fn release_incoming(
+        &mut self,
+        (to, ballot): (NodeId, Ballot),
+        durable_idx: usize,
+        replicas: usize,
+    ) -> Vec<Message<Batch>> {
+        self.incoming.retain(|_, held| held.ballot >= ballot);
+        let current = self.incoming.values().filter(|held| held.ballot == ballot);
+        let mut disks: Vec<usize> = current.map(|held| held.accepted_idx).collect();
+        disks.push(durable_idx);
+        disks.sort_unstable_by(|a, b| b.cmp(a));
+        let Some(&covered_idx) = disks.get(replicas / 2) else {
+            return Vec::new();
+        };
+        let current = self
+            .incoming
+            .iter_mut()
+            .filter(|(_, held)| held.ballot == ballot);
+        let news = current.filter_map(|(from, held)| {
+            let accepted_idx = held.accepted_idx.min(covered_idx);
             if held.told.is_some_and(|told| told >= accepted_idx) {
                 return None;
             }
@@ -104,8 +122,8 @@ mod tests {
         }
     }
 
-    fn told(gate: &mut Gate, durable_idx: usize) -> Vec<usize> {
-        let messages = gate.release_incoming(1, durable_idx);
+    fn told(gate: &mut Gate, round: u32, durable_idx: usize) -> Vec<usize> {
+        let messages = gate.release_incoming((1, accepted(round, 0).n), durable_idx, 3);
         let idx = messages.iter().map(|message| match message {
             Message::SequencePaxos(PaxosMessage {
                 msg: PaxosMsg::Accepted(accepted),
@@ -117,17 +135,21 @@ mod tests {
     }
 
     #[test]
-    fn acknowledgements_never_get_ahead_of_the_own_disk() {
+    fn acknowledgements_never_get_ahead_of_a_majority_of_disks() {
         let mut gate = Gate::default();
         gate.hold_incoming(2, &accepted(1, 5));
         gate.hold_incoming(3, &accepted(1, 2));
-        assert_eq!(told(&mut gate, 3), [3, 2]);
-        assert_eq!(told(&mut gate, 3), [0; 0]);
-        assert_eq!(told(&mut gate, 9), [5]);
-        // Of a new ballot everything is news again; what is old is not.
+        assert_eq!(told(&mut gate, 1, 3), [3, 2]);
+        assert_eq!(told(&mut gate, 1, 3), [0; 0]);
+        // Two followers are a majority, however slow the leader's disk is.
+        gate.hold_incoming(3, &accepted(1, 4));
+        assert_eq!(told(&mut gate, 1, 3), [4, 4]);
+        assert_eq!(told(&mut gate, 1, 9), [5]);
+        // Of a new ballot everything is news again; what is old neither is, nor makes a majority.
         gate.hold_incoming(2, &accepted(2, 4));
         gate.hold_incoming(2, &accepted(1, 8));
-        assert_eq!(told(&mut gate, 9), [4]);
+        assert_eq!(told(&mut gate, 2, 1), [1]);
+        assert_eq!(told(&mut gate, 2, 9), [4]);
     }
 
     #[test]

@@ -47,6 +47,7 @@ pub struct Flags {
 
 pub struct Omni {
     id: NodeId,
+    replicas: usize,
     library: OmniPaxos<Batch, Store>,
     store: Store,
     gate: Gate,
@@ -199,7 +200,7 @@ impl Omni {
 
 impl Protocol for Omni {
     const LIBRARY: &'static str = "omnipaxos 0.2.4";
-    const SETTINGS: &'static str = "batch_size 1, acknowledgements gated by the replica's own disk, messages taken once per turn";
+    const SETTINGS: &'static str = "batch_size 1, acknowledgements count once a majority of disks has them, messages taken once per turn";
     type Flags = Flags;
 
     fn transport_limits() -> Limits {
@@ -226,6 +227,7 @@ impl Protocol for Omni {
             .context("omnipaxos refuses its settings")?;
         Ok(Omni {
             id,
+            replicas: usize::from(config.replicas),
             library,
             store,
             gate: Gate::default(),
@@ -298,7 +300,8 @@ impl Protocol for Omni {
         self.tick(now);
         self.recall(out);
         let durable_idx = self.store.shared().durable_idx();
-        for message in self.gate.release_incoming(self.id, durable_idx) {
+        let own = (self.id, self.library.get_promise());
+        for message in self.gate.release_incoming(own, durable_idx, self.replicas) {
             self.handle(message);
         }
         self.note_leadership();
