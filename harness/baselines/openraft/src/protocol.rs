@@ -336,8 +336,11 @@ async fn first_fate(proposed: &mut VecDeque<Fate>) -> bool {
 fn library_config(timers: &Timers) -> Config {
     const MS: u64 = 1_000_000;
     let election_timeout = timers.election_timeout_ns / MS;
+    let heartbeat = HEARTBEAT_MS.min(election_timeout / 3);
     Config {
-        heartbeat_interval: HEARTBEAT_MS,
+        heartbeat_interval: heartbeat,
+        // While entries flow, they show that the leader lives.
+        heartbeat_min_interval: Some(heartbeat),
         election_timeout_min: election_timeout,
         election_timeout_max: election_timeout + (timers.election_jitter_ns / MS).max(1),
         max_payload_entries: 4_096,
@@ -345,6 +348,8 @@ fn library_config(timers: &Timers) -> Config {
         max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: 1_024,
         enable_pre_vote: Some(true),
+        // Its default: sending earlier showed no gain.
+        broadcast_submitted_on_append: Some(false),
         ..Config::default()
     }
 }
