@@ -40,10 +40,6 @@ pub struct ClientLoop {
     answered: u64,
     /// Closed loop: commands that may be submitted when there is room for them.
     owed: u32,
-    /// Open loop: the most commands that were due at once and had no room.
-    backlog_max: u64,
-    /// Open loop: up to which command of its schedule the loop has looked.
-    looked: u64,
     offered: Option<Offered>,
     answers: Adder,
     /// Writes down what some commands saw, if that is asked for.
@@ -63,7 +59,7 @@ pub struct ClientEnd {
     pub account: ClientAccount,
     pub queries: QueryTotals,
     pub backlog_max: u64,
-    /// Of an open loop, if it refuses what finds no room.
+    /// Of an open loop.
     pub offered: Option<Offered>,
     pub counters: Vec<(&'static str, u64)>,
     pub error: Option<String>,
@@ -123,8 +119,6 @@ impl ClientLoop {
             replicated: file.replicated,
             answered: 0,
             owed: 0,
-            backlog_max: 0,
-            looked: 0,
             offered: None,
             answers: Adder::new(1),
             operations,
@@ -164,7 +158,7 @@ impl ClientLoop {
             queries: self
                 .reads
                 .map_or_else(QueryTotals::default, |reads| reads.totals()),
-            backlog_max: self.backlog_max,
+            backlog_max: self.offered.map_or(0, |offered| offered.backlog_max),
             offered: self.offered,
             counters,
             error: result
@@ -224,24 +218,12 @@ impl ClientLoop {
         open_loop: &mut OpenLoop,
         now_ns: u64,
     ) -> anyhow::Result<()> {
-        shared.punctuality.borrow_mut().look(
-            open_loop.schedule(),
-            &mut self.looked,
-            open_loop.seen(now_ns),
-            now_ns,
-        );
-        let due = open_loop.due(now_ns);
         let room = u64::from(self.outstanding_max).saturating_sub(self.under_way());
         // The rest has no chance to be answered soon.
         let room = room.min(u64::from(self.client.room()));
-        self.backlog_max = self.backlog_max.max(due.saturating_sub(room));
-        let count = due.min(room);
-        let nth = open_loop.submit(count);
-        self.submit(shared, count as u32, Some((open_loop.schedule(), nth)))?;
-        if open_loop.refuse(now_ns) > 0 {
-            shared.recorder.borrow_mut().refused(now_ns);
-        }
-        Ok(())
+        let taken = open_loop.take_due(shared, room, now_ns);
+        let count = (taken.end - taken.start) as u32;
+        self.submit(shared, count, Some((open_loop.schedule(), taken.start)))
     }
 
     /// Commands and queries without a reply.

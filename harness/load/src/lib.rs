@@ -141,9 +141,9 @@ async fn load(file: LoadFile, mut coordinator: Option<Coordinator>) -> anyhow::R
         Some(coordinator) => coordinator.start().await?,
         None => Instant::now(),
     };
-    // A start that is agreed on is a little ahead.
-    tokio::time::sleep_until(origin.into()).await;
     let shared = Rc::new(Shared::new(origin, file.warmup_s, file.seconds)?);
+    // A start that is agreed on is a little ahead, so that what has to be prepared delays no command.
+    tokio::time::sleep_until(origin.into()).await;
     if let Some(surge) = file.surge {
         shared.recorder.borrow_mut().watch(surge);
     }

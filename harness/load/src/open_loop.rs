@@ -7,6 +7,7 @@
 
 use std::ops::Range;
 
+use crate::Shared;
 use crate::schedule::Schedule;
 
 /// How long a command waits for room before it counts as refused.
@@ -19,6 +20,9 @@ pub struct OpenLoop {
     /// Those that are meant to start in the measured window.
     window: Range<u64>,
     refused: u64,
+    /// Up to which command the punctuality of this process is recorded.
+    looked: u64,
+    backlog_max: u64,
 }
 
 /// How many commands were meant to start in the measured window, and how many of them were never submitted.
@@ -26,6 +30,8 @@ pub struct OpenLoop {
 pub struct Offered {
     pub offered: u64,
     pub refused: u64,
+    /// The most commands that were due at once and had no room.
+    pub backlog_max: u64,
 }
 
 impl OpenLoop {
@@ -37,6 +43,8 @@ impl OpenLoop {
             schedule,
             resolved: 0,
             refused: 0,
+            looked: 0,
+            backlog_max: 0,
         }
     }
 
@@ -44,13 +52,28 @@ impl OpenLoop {
         &self.schedule
     }
 
+    /// The places in the schedule of the commands to submit now, for which there is so much room. Of the others, those that have waited
+    /// too long are refused. The clients of every system go through here, so that all are cut off by one rule.
+    pub fn take_due(&mut self, shared: &Shared, room: u64, now_ns: u64) -> Range<u64> {
+        let (seen, due) = (self.seen(now_ns), self.due(now_ns));
+        let mut punctuality = shared.punctuality.borrow_mut();
+        punctuality.look(&self.schedule, &mut self.looked, seen, now_ns);
+        self.backlog_max = self.backlog_max.max(due.saturating_sub(room));
+        let count = due.min(room);
+        let first = self.submit(count);
+        if self.refuse(now_ns) > 0 {
+            shared.recorder.borrow_mut().refused(now_ns);
+        }
+        first..first + count
+    }
+
     /// Commands that are due and undecided. Those meant to start after the window belong to nobody.
-    pub fn due(&self, now_ns: u64) -> u64 {
+    fn due(&self, now_ns: u64) -> u64 {
         self.seen(now_ns).saturating_sub(self.resolved)
     }
 
     /// How many are due, decided or not.
-    pub fn seen(&self, now_ns: u64) -> u64 {
+    fn seen(&self, now_ns: u64) -> u64 {
         self.schedule.due(now_ns).min(self.window.end)
     }
 
@@ -60,14 +83,14 @@ impl OpenLoop {
     }
 
     /// The next `count` are submitted; returns the first one's place in the schedule.
-    pub fn submit(&mut self, count: u64) -> u64 {
+    fn submit(&mut self, count: u64) -> u64 {
         let first = self.resolved;
         self.resolved += count;
         first
     }
 
     /// Refuses what has waited for too long; returns how many those are.
-    pub fn refuse(&mut self, now_ns: u64) -> u64 {
+    fn refuse(&mut self, now_ns: u64) -> u64 {
         let count = match now_ns.checked_sub(PATIENCE_NS) {
             Some(before_ns) => self.due(before_ns),
             None => 0,
@@ -82,6 +105,7 @@ impl OpenLoop {
         Offered {
             offered: self.window.end - self.window.start,
             refused: self.refused,
+            backlog_max: self.backlog_max,
         }
     }
 

@@ -8,13 +8,14 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use synod_engine::random::SplitMix64;
+use synod_load::open_loop::OpenLoop;
 use synod_load::pace::{self, Pacer};
 use synod_load::schedule::Schedule;
 use synod_load::{ClientEnd, QueryTotals, Shared};
 use synod_records::verdict::ClientAccount;
 
 use crate::books::Books;
-use crate::command::{Command, Done};
+use crate::command::{Command, Done, Patience};
 use crate::keys::Keys;
 use crate::target::Target;
 use crate::values::Values;
@@ -37,6 +38,7 @@ pub struct ClientLoop<T> {
     pub outstanding_max: usize,
     pub deadline: Duration,
     pub tally: Tally,
+    pub patience: Patience,
     /// If some of the operations read.
     pub reads: Option<Reads>,
     pub in_flight: FuturesUnordered<Pin<Box<dyn Future<Output = Done>>>>,
@@ -59,9 +61,6 @@ pub struct Tally {
     reads: QueryTotals,
     retries: u64,
     unanswered: u64,
-    backlog_max: u64,
-    /// Up to which write of its schedule the loop has looked.
-    looked: u64,
     /// Why the last write that failed did.
     error: Option<String>,
 }
@@ -69,12 +68,17 @@ pub struct Tally {
 impl<T: Target> ClientLoop<T> {
     /// Runs until the window is over and everything is answered, or has failed.
     pub async fn run(mut self, shared: Rc<Shared>) -> ClientEnd {
-        let result = match self.offer {
+        let (result, offered) = match self.offer {
             Offer::Closed { outstanding } => {
                 self.closed(&shared, outstanding).await;
-                Ok(())
+                (Ok(()), None)
             }
-            Offer::Open { schedule } => self.open(&shared, &schedule).await,
+            Offer::Open { schedule } => {
+                let (start_ns, end_ns) = (shared.window_start_ns, shared.window_end_ns);
+                let mut open_loop = OpenLoop::new(schedule, start_ns, end_ns);
+                let result = self.open(&shared, &mut open_loop).await;
+                (result, Some(open_loop.finish()))
+            }
         };
         let tally = self.tally;
         let error = result.err().map(|error| error.to_string()).or(tally.error);
@@ -87,8 +91,8 @@ impl<T: Target> ClientLoop<T> {
                 ..ClientAccount::default()
             },
             queries: tally.reads,
-            backlog_max: tally.backlog_max,
-            offered: None,
+            backlog_max: offered.map_or(0, |offered| offered.backlog_max),
+            offered,
             counters: vec![("retries", tally.retries), ("unanswered", tally.unanswered)],
             error: error.map(|error| format!("client {}: {error}", self.tag)),
         }
@@ -106,36 +110,41 @@ impl<T: Target> ClientLoop<T> {
         }
     }
 
-    async fn open(&mut self, shared: &Shared, schedule: &Schedule) -> anyhow::Result<()> {
+    /// What finds no room is refused by the same rule as with Synod's own clients.
+    async fn open(&mut self, shared: &Shared, open_loop: &mut OpenLoop) -> anyhow::Result<()> {
         let pacer = Pacer::new()?;
-        while !shared.stopping.get() || !self.in_flight.is_empty() {
+        let mut over = false;
+        loop {
             let now_ns = shared.now_ns();
-            let stopping = shared.stopping.get();
-            if !stopping {
-                self.submit_due(shared, schedule, now_ns);
+            if !over {
+                // Once more after the end of the window, for what was due at the last moment.
+                over = shared.stopping.get();
+                self.submit_due(shared, open_loop, now_ns);
             }
-            let next_ns = schedule.intended_ns(self.tally.submitted);
-            let sleep_ns = pace::sleep_ns(now_ns, next_ns);
             let waiting = !self.in_flight.is_empty();
+            if over && !waiting {
+                return Ok(());
+            }
+            let sleep_ns = pace::sleep_ns(now_ns, open_loop.next_ns());
             tokio::select! {
-                Some(done) = self.in_flight.next(), if waiting => self.note(shared, done),
-                result = pacer.sleep(sleep_ns), if !stopping => result?,
+                Some(done) = self.in_flight.next(), if waiting => {
+                    if done.retries == 0 {
+                        let took_ns = shared.now_ns().saturating_sub(done.start_ns);
+                        self.patience.note(Duration::from_nanos(took_ns));
+                    }
+                    self.note(shared, done);
+                }
+                result = pacer.sleep(sleep_ns), if !over => result?,
+                () = shared.stop.notified(), if !over => {}
             }
         }
-        Ok(())
     }
 
-    fn submit_due(&mut self, shared: &Shared, schedule: &Schedule, now_ns: u64) {
-        // Writes meant to start after the window belong to nobody.
-        let due = schedule.due(now_ns.min(shared.window_end_ns - 1));
-        let mut punctuality = shared.punctuality.borrow_mut();
-        punctuality.look(schedule, &mut self.tally.looked, due, now_ns);
-        drop(punctuality);
-        let behind = due.saturating_sub(self.tally.submitted);
+    fn submit_due(&mut self, shared: &Shared, open_loop: &mut OpenLoop, now_ns: u64) {
         let room = self.outstanding_max.saturating_sub(self.in_flight.len()) as u64;
-        self.tally.backlog_max = self.tally.backlog_max.max(behind.saturating_sub(room));
-        for _ in 0..behind.min(room) {
-            self.submit(shared, schedule.intended_ns(self.tally.submitted));
+        let taken = open_loop.take_due(shared, room, now_ns);
+        for nth in taken {
+            self.submit(shared, open_loop.schedule().intended_ns(nth));
         }
     }
 
@@ -155,9 +164,11 @@ impl<T: Target> ClientLoop<T> {
             value,
         };
         shared.outstanding.set(shared.outstanding.get() + 1);
-        self.in_flight.push(Box::pin(
-            command.run(Rc::clone(&self.target), self.deadline),
-        ));
+        self.in_flight.push(Box::pin(command.run(
+            Rc::clone(&self.target),
+            self.patience.first(),
+            self.deadline,
+        )));
     }
 
     fn note(&mut self, shared: &Shared, done: Done) {

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::target::Target;
 
-/// How long the first attempt may take. Well above what a healthy system under full load needs, because a repeated
+/// How long the first attempt may take at most. Well above what a healthy system under full load needs, because a repeated
 /// attempt costs it twice.
 const FIRST_PATIENCE: Duration = Duration::from_secs(2);
 /// The next one knows that something is wrong, and a lost one must not hide when the system serves again. Doubles.
@@ -18,6 +18,30 @@ const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(160);
 /// Spreads the attempts of many writes over time, so that one of them always comes soon.
 const PHASES: u32 = 16;
+
+/// How long a first attempt may take. A follower whose leader has died swallows writes in silence, so with a fixed patience the tail after
+/// a fault would be that patience, and say nothing about the system.
+#[derive(Clone, Copy, Default)]
+pub struct Patience {
+    /// A moving average of first attempts that succeeded.
+    usual: Option<Duration>,
+}
+
+impl Patience {
+    /// An attempt is given up after so many times the usual.
+    const TIMES: u32 = 16;
+
+    pub fn note(&mut self, took: Duration) {
+        self.usual = Some(self.usual.map_or(took, |usual| (7 * usual + took) / 8));
+    }
+
+    pub fn first(self) -> Duration {
+        let patience = self
+            .usual
+            .map_or(FIRST_PATIENCE, |usual| usual * Patience::TIMES);
+        patience.clamp(RETRY_PATIENCE, FIRST_PATIENCE)
+    }
+}
 
 pub struct Command {
     pub number: u64,
@@ -42,7 +66,12 @@ pub struct Done {
 }
 
 impl Command {
-    pub async fn run<T: Target>(self, target: Rc<T>, deadline: Duration) -> Done {
+    pub async fn run<T: Target>(
+        self,
+        target: Rc<T>,
+        mut patience: Duration,
+        deadline: Duration,
+    ) -> Done {
         let begun = Instant::now();
         let mut done = Done {
             number: self.number,
@@ -54,7 +83,7 @@ impl Command {
             error: None,
         };
         let phase = (self.number % u64::from(PHASES)) as u32;
-        let (mut patience, mut pause) = (FIRST_PATIENCE, PAUSE);
+        let mut pause = PAUSE;
         loop {
             let attempt = async {
                 match &self.value {
@@ -81,6 +110,25 @@ impl Command {
                 _ => (patience * 2).min(FIRST_PATIENCE),
             };
             done.retries += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patience_follows_what_the_system_usually_takes() {
+        let mut patience = Patience::default();
+        assert_eq!(patience.first(), FIRST_PATIENCE);
+        for (took_ms, expected) in [
+            (2, RETRY_PATIENCE),
+            (500, FIRST_PATIENCE),
+            (3, RETRY_PATIENCE),
+        ] {
+            (0..100).for_each(|_| patience.note(Duration::from_millis(took_ms)));
+            assert_eq!(patience.first(), expected);
         }
     }
 }

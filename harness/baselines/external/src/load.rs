@@ -21,6 +21,7 @@ use synod_records::mix::Mix;
 use crate::books::Books;
 use crate::cli::{LoadArguments, OUTSTANDING_MAX};
 use crate::client_loop::{ClientLoop, Offer, Reads, Tally};
+use crate::command::Patience;
 use crate::keys::Keys;
 use crate::system::System;
 #[cfg(feature = "etcd")]
@@ -40,9 +41,11 @@ pub async fn run(arguments: &LoadArguments) -> anyhow::Result<()> {
     let load = async {
         match arguments.cluster.system {
             #[cfg(feature = "etcd")]
-            System::Etcd => load::<Etcd>(arguments).await,
+            System::Etcd | System::EtcdTuned | System::EtcdBatched => load::<Etcd>(arguments).await,
             #[cfg(not(feature = "etcd"))]
-            System::Etcd => Err(crate::program::without_etcd()),
+            System::Etcd | System::EtcdTuned | System::EtcdBatched => {
+                Err(crate::program::without_etcd())
+            }
             System::Zookeeper => load::<Zookeeper>(arguments).await,
             System::Nats | System::NatsDefault => load::<Nats>(arguments).await,
             System::Redis => unreachable!("Synod's own clients speak its protocol"),
@@ -104,6 +107,7 @@ async fn load<T: Target>(arguments: &LoadArguments) -> anyhow::Result<()> {
     }
     let mut coordinator = arguments.part.map(|_| Coordinator::listen());
     let cluster = Cluster {
+        system: arguments.cluster.system,
         addresses: arguments.cluster.addresses.clone(),
         run: SystemTime::UNIX_EPOCH.elapsed()?.as_micros() as u64,
         clients,
@@ -133,9 +137,9 @@ async fn load<T: Target>(arguments: &LoadArguments) -> anyhow::Result<()> {
         Some(coordinator) => coordinator.start().await?,
         None => Instant::now(),
     };
-    // A start that is agreed on is a little ahead.
-    tokio::time::sleep_until(origin.into()).await;
     let shared = Rc::new(Shared::new(origin, arguments.warmup, arguments.seconds)?);
+    // A start that is agreed on is a little ahead, so that what has to be prepared delays no command.
+    tokio::time::sleep_until(origin.into()).await;
     if arguments.reads.is_some() {
         shared.recorder.borrow_mut().tell_reads_apart();
     }
@@ -191,6 +195,7 @@ async fn client_loop<T: Target>(
         },
         deadline: Duration::from_millis(arguments.deadline_ms),
         tally: Tally::default(),
+        patience: Patience::default(),
         reads: arguments.reads.map(|share| Reads {
             permille: (share * 1_000.0).round() as u64,
             keys: KEYS_MAX,

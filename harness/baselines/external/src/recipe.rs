@@ -150,11 +150,13 @@ fn plan(arguments: &ServersArguments) -> anyhow::Result<Cluster> {
     };
     match arguments.system {
         #[cfg(not(feature = "etcd"))]
-        System::Etcd => Err(crate::program::without_etcd()),
+        System::Etcd | System::EtcdTuned | System::EtcdBatched => {
+            Err(crate::program::without_etcd())
+        }
         #[cfg(feature = "etcd")]
-        System::Etcd => {
+        System::Etcd | System::EtcdTuned | System::EtcdBatched => {
             let found = etcd::find(given)?;
-            Ok(etcd::plan(&found, &site(places()?)))
+            Ok(etcd::plan(arguments.system, &found, &site(places()?)))
         }
         System::Zookeeper => {
             let found = zookeeper::find(given)?;
@@ -197,6 +199,8 @@ impl Cluster {
     fn recipe(self, addresses: String) -> Recipe {
         let (settings, equality) = match self.system {
             System::Etcd => (etcd::SETTINGS, etcd::EQUALITY),
+            System::EtcdTuned => (etcd::SETTINGS_TUNED, etcd::EQUALITY),
+            System::EtcdBatched => (etcd::SETTINGS_BATCHED, etcd::EQUALITY),
             System::Zookeeper => (zookeeper::SETTINGS, zookeeper::EQUALITY),
             System::Nats => (nats::SETTINGS, nats::EQUALITY),
             System::NatsDefault => (nats::SETTINGS_DEFAULT, nats::EQUALITY_DEFAULT),

@@ -5,11 +5,17 @@ use serde::Serialize;
 
 /// Before the id in a server's name, where a system has names.
 pub const SERVER_NAME: &str = "server-";
+/// As many as a request of Synod's client has commands.
+pub const TRANSACTION_PUTS_MAX: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum System {
     Etcd,
+    /// etcd with timers that notice a silent leader as soon as Synod's.
+    EtcdTuned,
+    /// etcd with clients that put many writes into a transaction.
+    EtcdBatched,
     Zookeeper,
     /// JetStream that syncs before it acknowledges.
     Nats,
@@ -24,6 +30,8 @@ impl System {
     pub fn name(self) -> &'static str {
         match self {
             System::Etcd => "etcd",
+            System::EtcdTuned => "etcd-tuned",
+            System::EtcdBatched => "etcd-batched",
             System::Zookeeper => "zookeeper",
             System::Nats => "nats",
             System::NatsDefault => "nats-default",
@@ -34,7 +42,7 @@ impl System {
     /// The Debian package that has the server.
     pub fn package(self) -> &'static str {
         match self {
-            System::Etcd => "etcd-server",
+            System::Etcd | System::EtcdTuned | System::EtcdBatched => "etcd-server",
             System::Zookeeper => "zookeeper",
             System::Nats | System::NatsDefault => "nats-server",
             System::Redis => "redis-server",
@@ -43,16 +51,13 @@ impl System {
 
     /// Whether an acknowledgement means that a quorum has synced, or the only server.
     pub fn durable(self) -> bool {
-        match self {
-            System::Etcd | System::Zookeeper | System::Nats | System::Redis => true,
-            System::NatsDefault => false,
-        }
+        self != System::NatsDefault
     }
 
     /// Connections of a load that is told none: a few, as its users would have (see README.md).
     pub fn clients_default(self) -> u32 {
         match self {
-            System::Etcd => 3,
+            System::Etcd | System::EtcdTuned | System::EtcdBatched => 3,
             System::Zookeeper => 6,
             System::Nats | System::NatsDefault => 3,
             System::Redis => 4,
@@ -62,7 +67,7 @@ impl System {
     /// The client library and its release line, as pinned in Cargo.toml.
     pub fn client(self) -> &'static str {
         match self {
-            System::Etcd => "etcd-client 0.21",
+            System::Etcd | System::EtcdTuned | System::EtcdBatched => "etcd-client 0.21",
             System::Zookeeper => "zookeeper-client 0.11",
             System::Nats | System::NatsDefault => "async-nats 0.51",
             System::Redis => "Synod's own client of Redis",

@@ -27,6 +27,11 @@ const NAME: &str = "synod";
 /// A cluster, and what this load calls its own in it.
 #[derive(Clone, Debug)]
 pub struct Cluster {
+    #[cfg_attr(
+        not(feature = "etcd"),
+        expect(dead_code, reason = "only etcd has several kinds of clients")
+    )]
+    pub system: System,
     pub addresses: Vec<SocketAddr>,
     /// Tells this load's writes from those of any before.
     pub run: u64,
@@ -124,9 +129,11 @@ async fn serve_one(cluster: &ClusterArguments) -> anyhow::Result<String> {
     let addresses = &cluster.addresses;
     match cluster.system {
         #[cfg(feature = "etcd")]
-        System::Etcd => etcd::serve_one(addresses).await,
+        System::Etcd | System::EtcdTuned | System::EtcdBatched => etcd::serve_one(addresses).await,
         #[cfg(not(feature = "etcd"))]
-        System::Etcd => Err(crate::program::without_etcd()),
+        System::Etcd | System::EtcdTuned | System::EtcdBatched => {
+            Err(crate::program::without_etcd())
+        }
         System::Zookeeper => zookeeper::serve_one(addresses).await,
         System::Nats | System::NatsDefault => nats::serve_one(addresses).await,
         System::Redis => redis_version(addresses).await,
@@ -154,9 +161,11 @@ pub async fn print_leader(cluster: &ClusterArguments) -> anyhow::Result<()> {
     let addresses = &cluster.addresses;
     let leader = match cluster.system {
         #[cfg(feature = "etcd")]
-        System::Etcd => etcd::leader(addresses).await,
+        System::Etcd | System::EtcdTuned | System::EtcdBatched => etcd::leader(addresses).await,
         #[cfg(not(feature = "etcd"))]
-        System::Etcd => Err(crate::program::without_etcd()),
+        System::Etcd | System::EtcdTuned | System::EtcdBatched => {
+            Err(crate::program::without_etcd())
+        }
         System::Zookeeper => zookeeper::leader(addresses).await,
         System::Nats | System::NatsDefault => nats::leader(addresses).await,
         System::Redis => redis_version(addresses).await.map(|_| 1),
@@ -173,6 +182,7 @@ mod tests {
     #[test]
     fn only_values_of_this_load_have_a_client() {
         let cluster = |run| Cluster {
+            system: System::Etcd,
             addresses: Vec::new(),
             run,
             clients: 3,

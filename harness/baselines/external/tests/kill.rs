@@ -34,7 +34,9 @@ fn leader_is_killed_under_load(system: &str) {
 #[test]
 #[ignore = "needs etcd; see CONTRIBUTING.md"]
 fn etcd() {
-    leader_is_killed_under_load("etcd");
+    for system in ["etcd", "etcd-tuned", "etcd-batched"] {
+        leader_is_killed_under_load(system);
+    }
 }
 
 #[test]

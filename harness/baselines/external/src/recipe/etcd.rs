@@ -7,10 +7,13 @@ use super::{
     TRANSPORT,
 };
 use crate::program;
-use crate::system::{SERVER_NAME, System};
+use crate::system::{SERVER_NAME, System, TRANSACTION_PUTS_MAX};
 
 pub const SETTINGS: &str =
     "defaults (heartbeat 100 ms, election 1 s, snapshot every 100,000 entries), space quota 8 GiB";
+pub const SETTINGS_TUNED: &str = "heartbeat 25 ms, election 250 to 500 ms, space quota 8 GiB";
+pub const SETTINGS_BATCHED: &str =
+    "default timers, up to 256 puts in a transaction, space quota 8 GiB";
 pub const EQUALITY: &[Condition] = &[
     (
         DURABILITY,
@@ -29,7 +32,7 @@ pub const EQUALITY: &[Condition] = &[
     ),
     (
         BATCHING,
-        "etcd's own: the entries of a Raft turn share a sync; one put per request",
+        "etcd's own: the entries of a Raft turn share a sync",
         false,
     ),
     (
@@ -48,7 +51,20 @@ pub fn find(given: Option<&Path>) -> anyhow::Result<Found> {
     Ok(Found { program, version })
 }
 
-pub fn plan(found: &Found, site: &Site) -> Cluster {
+/// What a variant sets beyond the others.
+fn tuning(system: System) -> Vec<(&'static str, String)> {
+    match system {
+        // etcd draws between one timeout and two. The first of two followers then acts after 333 ms on average, as Synod's does.
+        System::EtcdTuned => vec![
+            ("heartbeat-interval", "25".to_owned()),
+            ("election-timeout", "250".to_owned()),
+        ],
+        System::EtcdBatched => vec![("max-txn-ops", TRANSACTION_PUTS_MAX.to_string())],
+        _ => Vec::new(),
+    }
+}
+
+pub fn plan(system: System, found: &Found, site: &Site) -> Cluster {
     let url = |id, port| format!("http://{}", site.address(id, port));
     let cluster: Vec<String> = site
         .ids()
@@ -75,13 +91,14 @@ pub fn plan(found: &Found, site: &Site) -> Cluster {
             ];
             let arguments = arguments
                 .into_iter()
+                .chain(tuning(system))
                 .map(|(name, value)| format!("--{name}={value}"))
                 .collect();
             site.member(id, &found.program, arguments)
         })
         .collect();
     Cluster {
-        system: System::Etcd,
+        system,
         version: found.version,
         members,
     }

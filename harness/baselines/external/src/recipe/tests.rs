@@ -36,7 +36,7 @@ fn show(members: &[Member]) -> String {
 
 #[test]
 fn an_etcd_server_knows_all_and_listens_on_loopback() {
-    let cluster = etcd::plan(&found("etcd"), &site(2));
+    let cluster = etcd::plan(System::Etcd, &found("etcd"), &site(2));
     let second = cluster.members[1].server.arguments.join("\n");
     assert_eq!(
         second,
@@ -96,6 +96,18 @@ fn redis_is_one_server_that_syncs_always() {
         "/usr/bin/redis-server --bind 127.0.0.1 --port 4001 --protected-mode no --dir /runs/7/1/data --save  \
          --appendonly yes --appendfsync always\n"
     );
+}
+
+#[test]
+fn only_the_variants_of_etcd_leave_its_defaults() {
+    let flags = |system| show(&etcd::plan(system, &found("etcd"), &site(1)).members);
+    let usual = flags(System::Etcd);
+    let more = |system| flags(system).replace(usual.trim_end(), "");
+    assert_eq!(
+        more(System::EtcdTuned),
+        " --heartbeat-interval=25 --election-timeout=250\n"
+    );
+    assert_eq!(more(System::EtcdBatched), " --max-txn-ops=256\n");
 }
 
 #[test]
@@ -159,7 +171,7 @@ fn a_server_of_several_machines_listens_where_it_was_told() {
         directory: PathBuf::from("/runs/7"),
         places,
     };
-    let cluster = etcd::plan(&found("etcd"), &site);
+    let cluster = etcd::plan(System::Etcd, &found("etcd"), &site);
     let addresses = format!("10.9.8.7:7400,127.0.0.1:{first}");
     assert_eq!(cluster.addresses(), addresses);
     let second = cluster.members[1].server.arguments.join("\n");

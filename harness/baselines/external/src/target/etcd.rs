@@ -1,5 +1,7 @@
 //! etcd through `etcd-client`: a put of a new key per write.
 
+mod transactions;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -9,7 +11,9 @@ use etcd_client::{Client, GetOptions, GetResponse, KvClient, StatusResponse, Txn
 use tokio::time::{sleep, timeout};
 
 use super::{ANSWER_MAX, Cluster, KeySpace, NAME, Target, urls};
+use crate::system::System;
 use crate::values::Stamp;
+use transactions::Transactions;
 
 /// One answer of the check: below the 4 MiB that gRPC takes in one message, whatever the keys add.
 const PAGE_BYTES: u32 = 2 * 1_024 * 1_024;
@@ -24,6 +28,8 @@ const FILLED_AT_ONCE: usize = 128;
 pub struct Etcd {
     client: KvClient,
     prefix: String,
+    /// If puts do not travel alone.
+    transactions: Option<Transactions>,
 }
 
 impl Target for Etcd {
@@ -33,6 +39,8 @@ impl Target for Etcd {
         Ok(Etcd {
             client: connected.kv_client(),
             prefix: prefix(cluster, client),
+            transactions: (cluster.system == System::EtcdBatched)
+                .then(|| Transactions::new(connected.kv_client())),
         })
     }
 
@@ -42,6 +50,9 @@ impl Target for Etcd {
 
     async fn write(&self, key: u64, value: Bytes) -> anyhow::Result<()> {
         let key = format!("{}{key:012x}", self.prefix);
+        if let Some(transactions) = &self.transactions {
+            return transactions.put(key, value).await;
+        }
         self.client.clone().put(key, value, None).await?;
         Ok(())
     }
