@@ -16,6 +16,7 @@ use crate::cell::LoadedCell;
 use crate::collection::Collection;
 use crate::diff::arguments::DiffArguments;
 use crate::figure::Figure;
+use crate::outlook;
 use crate::report::format;
 use judge::Judged;
 use verdict::Verdict;
@@ -34,6 +35,9 @@ pub fn run(arguments: &DiffArguments) -> anyhow::Result<()> {
     }
     for note in differing_conditions(&before, &after) {
         note!("note: {note}");
+    }
+    if let Some(outlook) = outlook::of_change(&after.comparison.machine, arguments.threshold) {
+        note!("note: {outlook}");
     }
     for failed in &diff.failed_runs {
         note!("note: {failed}");
@@ -360,9 +364,13 @@ fn differing_conditions(before: &Collection, after: &Collection) -> Vec<String> 
         values.join(" and ")
     };
     type Told = fn(&RunResult) -> String;
-    let conditions: [(&str, Told); 4] = [
+    let conditions: [(&str, Told); 5] = [
         ("machine", |run| {
             format!("{} x {}", run.machine.cores, run.machine.cpu)
+        }),
+        ("quota of CPU time", |run| {
+            let cores = run.machine.cpu_quota_cores;
+            cores.map_or("none".into(), |cores| format!("{cores} cores"))
         }),
         ("kernel", |run| run.machine.kernel.clone()),
         ("measured seconds", |run| run.seconds.to_string()),

@@ -2,7 +2,6 @@
 
 use synod_node::metrics::SNAPSHOTS_TAKEN;
 use synod_records::comparison::Equality;
-use synod_records::load_file::Load;
 use synod_records::run_result::RunResult;
 use synod_records::system::{System, Transport};
 
@@ -19,7 +18,7 @@ pub fn equality(baseline: &RunResult, run: &RunResult) -> Vec<Equality> {
     rows.extend(requests(run, is_external));
     rows.extend(connections(baseline, run));
     rows.extend(snapshots(baseline, run, is_external));
-    rows.extend(detection(run));
+    rows.extend(detection(baseline, run));
     rows.extend(emulated_links(run));
     rows
 }
@@ -67,7 +66,7 @@ fn driver(run: &RunResult) -> Option<Equality> {
 /// Whose disks an acknowledgement waits for.
 fn quorum(run: &RunResult) -> Option<Equality> {
     match run.system.known()? {
-        System::Omnipaxos | System::RaftRs => differs(
+        System::RaftRs => differs(
             "quorum",
             "has to include the leader's own disk; any majority of disks does for Synod",
         ),
@@ -79,21 +78,19 @@ fn requests(run: &RunResult, is_external: bool) -> Option<Equality> {
     if !is_external {
         return None;
     }
-    if run.system.is(System::Redis) {
-        return differs(
+    match run.system.known()? {
+        System::Redis => differs(
             "requests",
             "one command per request, of which a pipeline sends many at once; Synod's client packs up to 256",
-        );
-    }
-    let one = "one command per request; Synod's client packs up to 256";
-    match run.load {
-        Load::Closed { .. } => differs("requests", one),
-        Load::Open { .. } => differs(
+        ),
+        System::EtcdBatched => Some(Equality {
+            what: "requests".into(),
+            value: "up to 256 commands per request".into(),
+            equal: true,
+        }),
+        _ => differs(
             "requests",
-            &format!(
-                "{one}; none is refused and up to 8,192 are in flight, and one without an answer is sent again after 2 s, \
-                 which is the p99 after a fault; Synod's are refused after 100 ms without room and then have no latency"
-            ),
+            "one command per request; Synod's client packs up to 256",
         ),
     }
 }
@@ -120,32 +117,34 @@ fn snapshots(baseline: &RunResult, run: &RunResult, is_external: bool) -> Option
     )
 }
 
-/// How long it takes to notice a dead leader, which is most of the gap after a kill.
-fn detection(run: &RunResult) -> Option<Equality> {
+/// Times of detection that are nearer to each other than this share count as equal: timers have ticks.
+const DETECTION_TOLERANCE: f64 = 0.05;
+
+/// How long it takes to notice a dead leader, which is most of the gap after a fault.
+fn detection(baseline: &RunResult, run: &RunResult) -> Option<Equality> {
+    const WHAT: &str = "failure detection";
     if run.faults.is_empty() {
         return None;
     }
-    let value = match run.system.known()? {
-        System::Etcd => "election timeout of 1 s, etcd's default; Synod's is 300 to 400 ms",
-        System::Openraft => {
-            "the leader's lease runs out before the election timeout of 300 to 400 ms begins; with Synod there is only \
-             the timeout"
-        }
-        System::Omnipaxos => {
-            "rounds of 300 ms, of which a takeover needs up to three; Synod's election timeout is 300 to 400 ms"
-        }
-        System::Zookeeper => {
-            "ticks of 2 s, ZooKeeper's default; Synod's election timeout is 300 to 400 ms"
-        }
-        System::Nats | System::NatsDefault => {
-            "election timeout of 4 to 9 s, NATS's default; Synod's is 300 to 400 ms"
-        }
-        System::Redis => {
-            "there is no other server: until it is started again, nobody answers; Synod's election timeout is 300 to 400 ms"
-        }
-        System::Synod | System::RaftRs => return None,
+    let Some((ours, theirs)) = baseline.detection_ms.zip(run.detection_ms) else {
+        return differs(WHAT, "its own timers, whose time is not known");
     };
-    differs("failure detection", value)
+    let mut value =
+        format!("its timers notice a silent leader after {theirs} ms, Synod's after {ours} ms");
+    // Only QUIC's links pass on what the kernel says.
+    let is_killed = run
+        .faults
+        .iter()
+        .any(|fault| fault.kind.starts_with("kill"));
+    let is_told = is_killed && baseline.transport.is(Transport::Quic);
+    if is_told {
+        value.push_str(", but Synod does not wait for its timers when the port of a killed process refuses packets");
+    }
+    Some(Equality {
+        what: WHAT.into(),
+        value,
+        equal: !is_told && (theirs / ours - 1.0).abs() <= DETECTION_TOLERANCE,
+    })
 }
 
 fn emulated_links(run: &RunResult) -> Option<Equality> {
@@ -161,51 +160,35 @@ fn emulated_links(run: &RunResult) -> Option<Equality> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
+    use super::*;
 
-    use crate::cell::LoadedCell;
-    use crate::collection::Collection;
-
-    fn published(name: &str) -> Vec<LoadedCell> {
-        let results = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/published");
-        Collection::read(&results.join(name)).unwrap().cells
+    fn run(system: &str, detection_ms: Option<f64>, fault: &str) -> RunResult {
+        let fault = serde_json::json!({"kind": fault, "began_at_ms": 0});
+        RunResult {
+            system: system.into(),
+            transport: "quic".into(),
+            detection_ms,
+            faults: vec![serde_json::from_value(fault).unwrap()],
+            ..RunResult::default()
+        }
     }
 
-    /// What an objection to a published figure would be stands beside it.
+    /// What an objection to a figure would be stands beside it.
     #[test]
-    fn published_comparisons_say_what_was_not_equal() {
-        for (folder, system, what, word) in [
-            (
-                "leader-killed",
-                "etcd",
-                "failure detection",
-                "election timeout of 1 s",
-            ),
-            ("leader-killed", "etcd", "requests", "after 2 s"),
-            (
-                "leader-killed",
-                "raft-rs",
-                "snapshots and trimming",
-                "none of their cost",
-            ),
-            (
-                "leader-killed",
-                "omnipaxos",
-                "failure detection",
-                "up to three",
-            ),
-            ("leader-killed", "openraft", "failure detection", "lease"),
-            ("servers", "nats", "requests", "up to 256"),
-            ("libraries", "omnipaxos", "quorum", "own disk"),
+    fn a_failover_says_who_noticed_when() {
+        for (detection_ms, fault, equal, words) in [
+            (Some(325.0), "stop-leader", true, "after 325 ms"),
+            (Some(1_333.0), "stop-leader", false, "after 1333 ms"),
+            (Some(333.0), "kill-leader", false, "refuses packets"),
+            (None, "stop-leader", false, "not known"),
         ] {
-            let cells = published(folder);
-            let cell = cells
-                .iter()
-                .find(|loaded| loaded.cell.system.as_str() == system);
-            let rows = &cell.expect(system).cell.equality;
-            let row = rows.iter().find(|row| row.what == what);
-            let row = row.unwrap_or_else(|| panic!("{folder}: {system} does not tell {what}"));
-            assert!(!row.equal && row.value.contains(word), "{}", row.value);
+            let baseline = run("synod", Some(333.0), fault);
+            let rows = equality(&baseline, &run("raft-rs", detection_ms, fault));
+            let row = |what: &str| rows.iter().find(|row| row.what == what).expect(what);
+            let detection = row("failure detection");
+            assert_eq!(detection.equal, equal, "{}", detection.value);
+            assert!(detection.value.contains(words), "{}", detection.value);
+            assert!(!row("quorum").equal);
         }
     }
 }

@@ -11,8 +11,10 @@ pub enum Figure {
     P99,
     P999,
     ReplicaCpu,
+    UnattributedCpu,
     CommandsPerSync,
     Gap,
+    GapByDetection,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,14 +26,16 @@ pub enum Better {
 }
 
 impl Figure {
-    pub const ALL: [Figure; 7] = [
+    pub const ALL: [Figure; 9] = [
         Figure::Throughput,
         Figure::P50,
         Figure::P99,
         Figure::P999,
         Figure::ReplicaCpu,
+        Figure::UnattributedCpu,
         Figure::CommandsPerSync,
         Figure::Gap,
+        Figure::GapByDetection,
     ];
 
     /// As JSON, CSV and file names have it.
@@ -42,9 +46,15 @@ impl Figure {
             Figure::P99 => "p99_us",
             Figure::P999 => "p999_us",
             Figure::ReplicaCpu => "replica_cpu_us_per_command",
+            Figure::UnattributedCpu => "unattributed_cpu_us_per_command",
             Figure::CommandsPerSync => "commands_per_sync",
             Figure::Gap => "gap_ms",
+            Figure::GapByDetection => "gap_by_detection",
         }
+    }
+
+    pub fn of_key(key: &str) -> Option<Figure> {
+        Figure::ALL.into_iter().find(|figure| figure.key() == key)
     }
 
     pub fn label(self) -> &'static str {
@@ -54,8 +64,10 @@ impl Figure {
             Figure::P99 => "p99 latency",
             Figure::P999 => "p99.9 latency",
             Figure::ReplicaCpu => "replica CPU per command",
+            Figure::UnattributedCpu => "unattributed CPU per command",
             Figure::CommandsPerSync => "commands per sync",
             Figure::Gap => "longest gap",
+            Figure::GapByDetection => "gap ÷ detection time",
         }
     }
 
@@ -65,7 +77,9 @@ impl Figure {
             Figure::P50 | Figure::P99 | Figure::P999 | Figure::ReplicaCpu | Figure::Gap => {
                 Better::Less
             }
-            Figure::CommandsPerSync => Better::Neither,
+            Figure::UnattributedCpu | Figure::CommandsPerSync | Figure::GapByDetection => {
+                Better::Neither
+            }
         }
     }
 
@@ -74,9 +88,9 @@ impl Figure {
         match self {
             Figure::Throughput => ("faster", "slower"),
             Figure::P50 | Figure::P99 | Figure::P999 => ("slower", "faster"),
-            Figure::ReplicaCpu => ("costlier", "cheaper"),
+            Figure::ReplicaCpu | Figure::UnattributedCpu => ("costlier", "cheaper"),
             Figure::CommandsPerSync => ("more", "fewer"),
-            Figure::Gap => ("longer", "shorter"),
+            Figure::Gap | Figure::GapByDetection => ("longer", "shorter"),
         }
     }
 
@@ -89,9 +103,12 @@ impl Figure {
             Figure::P99 => run.latency_us.p99,
             Figure::P999 => run.latency_us.p999,
             Figure::ReplicaCpu => run.replica_cpu_us_per_command,
+            // An estimate of nothing is one all the same.
+            Figure::UnattributedCpu => return run.unattributed_cpu_us_per_command,
             Figure::CommandsPerSync => run.commands_per_sync,
             Figure::Gap if run.faults.is_empty() => return None,
             Figure::Gap => run.longest_gap_ms,
+            Figure::GapByDetection => run.longest_gap_ms / run.detection_ms?,
         };
         (value > 0.0 && value.is_finite()).then_some(value)
     }
@@ -103,8 +120,10 @@ impl Figure {
             Figure::P99 => Some(summary.p99_us),
             Figure::P999 => Some(summary.p999_us),
             Figure::ReplicaCpu => summary.replica_cpu_us_per_command,
+            Figure::UnattributedCpu => summary.unattributed_cpu_us_per_command,
             Figure::CommandsPerSync => summary.commands_per_sync,
             Figure::Gap => summary.gap_ms,
+            Figure::GapByDetection => summary.gap_by_detection,
         }
     }
 }

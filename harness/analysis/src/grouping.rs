@@ -4,6 +4,7 @@ use std::path::Path;
 
 use synod_records::comparison::{Cell, Comparison, Kind, Ratios, SCHEMA_VERSION, Summary};
 use synod_records::load_file::Load;
+use synod_records::machine_use::{MachineUse, Spoiler};
 use synod_records::run_folder::RunFolder;
 use synod_records::run_result::RunResult;
 use synod_records::system::System;
@@ -152,8 +153,10 @@ fn summary(runs: &[RunFolder]) -> Option<Summary> {
         p99_us: always(|run| run.latency_us.p99)?,
         p999_us: always(|run| run.latency_us.p999)?,
         replica_cpu_us_per_command: spread(Figure::ReplicaCpu),
+        unattributed_cpu_us_per_command: spread(Figure::UnattributedCpu),
         commands_per_sync: spread(Figure::CommandsPerSync),
         gap_ms: spread(Figure::Gap),
+        gap_by_detection: spread(Figure::GapByDetection),
     })
 }
 
@@ -172,27 +175,27 @@ pub fn judge_again(cells: &mut [LoadedCell], baseline: &Word<System>) {
 
 fn flags(runs: &[RunFolder], summary: &Summary) -> Vec<String> {
     let mut flags = Vec::new();
-    let failed = runs.iter().filter(|run| !run.result.problems.is_empty());
-    let failed = failed.count();
-    if failed > 0 {
-        flags.push(format!("failed ({failed} of {} runs)", runs.len()));
+    let mut flag = |what: &str, is_so: &dyn Fn(&RunFolder) -> bool| {
+        let count = runs.iter().filter(|run| is_so(run)).count();
+        if count > 0 {
+            flags.push(format!("{what} ({count} of {} runs)", runs.len()));
+        }
+    };
+    flag("failed", &|run| !run.result.problems.is_empty());
+    flag("not steady", &|run| !steadiness::is_steady(run));
+    flag("emulator fell short", &|run| {
+        let report = run.result.link_report.as_ref();
+        report.is_some_and(|report| report.shortfall().is_some())
+    });
+    for spoiler in Spoiler::ALL {
+        flag(&format!("disturbed by {}", spoiler.name()), &|run| {
+            let mut found = run.result.machine_use.iter().flat_map(MachineUse::spoilers);
+            found.any(|(found, _)| found == spoiler)
+        });
     }
-    let unsteady = runs.iter().filter(|run| !steadiness::is_steady(run));
-    let unsteady = unsteady.count();
-    if unsteady > 0 {
-        flags.push(format!("not steady ({unsteady} of {} runs)", runs.len()));
-    }
-    let reports = runs
-        .iter()
-        .filter_map(|run| run.result.link_report.as_ref());
-    let fell_short = reports.filter(|report| report.shortfall().is_some());
-    let fell_short = fell_short.count();
-    if fell_short > 0 {
-        flags.push(format!(
-            "emulator fell short ({fell_short} of {} runs)",
-            runs.len()
-        ));
-    }
+    flag("at the disk's limit", &|run| {
+        run.result.is_at_limit_of_disk()
+    });
     let half_width = summary.throughput_per_s.relative_half_width();
     if half_width.is_some_and(|half| half > HALF_WIDTH_MAX) {
         flags.push("interval too wide".into());

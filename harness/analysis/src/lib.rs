@@ -16,5 +16,6 @@ pub mod diff;
 pub mod equality;
 pub mod figure;
 pub mod grouping;
+pub mod outlook;
 pub mod report;
 pub mod steadiness;

@@ -15,6 +15,7 @@ use synod_network::hosts::Hosts as NetworkHosts;
 use synod_process::environment::Environment;
 use synod_process::failure::describe;
 use synod_process::progress::{Progress, counted};
+use synod_records::calibration::calibrated_machine;
 use synod_records::environment_file::EnvironmentFile;
 use synod_records::host::HostRecord;
 use synod_records::names;
@@ -72,7 +73,7 @@ impl<'a> Deployment<'a> {
             progress,
             ..
         } = *self;
-        let machine = Environment::look(&layout.data);
+        let machine = calibrated_machine(&layout.data, &plan.calibrations);
         for caveat in machine.caveats() {
             progress.step(&format!("warning: {caveat}"));
         }

@@ -10,6 +10,7 @@ mod mix;
 mod network;
 pub mod plan;
 mod subject;
+mod timers;
 pub mod validation;
 
 use std::path::PathBuf;

@@ -19,12 +19,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use synod_analysis::report::write_beside;
-use synod_process::environment::Environment;
 use synod_process::failure::describe;
 use synod_process::interrupt::unless_interrupted;
 use synod_process::output::{expect_text, make_folder, say};
 use synod_process::progress::Progress;
 use synod_process::toml_file;
+use synod_records::calibration::calibrated_machine;
 use synod_records::environment_file::EnvironmentFile;
 use synod_records::peak::Peak;
 use synod_records::run_result::RunResult;
@@ -126,7 +126,7 @@ async fn offer(
     progress: &Progress,
 ) -> anyhow::Result<RunResult> {
     std::fs::create_dir(folder).with_context(|| folder.display().to_string())?;
-    let machine = Environment::look(folder);
+    let machine = calibrated_machine(folder, &plan.out);
     let environment = EnvironmentFile::of_machine(machine.clone());
     file::write(&folder.join(names::ENVIRONMENT), &environment)?;
     toml_file::write(&folder.join(names::CONFIGURATION), plan)?;

@@ -14,10 +14,12 @@ use std::time::Duration;
 use anyhow::Context;
 use synod_process::failure::{DiskFailed, describe};
 use synod_process::interrupt;
+use synod_process::machine_time::MachineTime;
 use synod_process::output::{expect_text, say};
 use synod_process::progress::Progress;
 use synod_records::fault_report::FaultReport;
 use synod_records::load_result::LoadResult;
+use synod_records::machine_use::MachineUse;
 use synod_records::minute::Minute;
 use synod_records::names;
 use synod_records::timeline::Timeline;
@@ -222,6 +224,7 @@ async fn run_window(
     *watch = Some(Watch::start(directories));
     let mut counters = WindowCounters::default();
     counters.begin(&cluster.statuses(&cluster.ids()).await?);
+    let began = MachineTime::now().filter(|_| plan.inventory.is_none());
     let injector = Injector {
         start,
         seed: plan.seed,
@@ -232,8 +235,12 @@ async fn run_window(
     let injected = injector.inject(&plan.faults, cluster, links, Some(&mut counters));
     injected.await?;
     unless_ended(load.window_end(), cluster, watching).await?;
+    let cores = began.and_then(|began| Some(MachineTime::now()?.since(&began)));
     cluster.check().await?;
-    Ok(counters.end(&cluster.statuses(&cluster.ids()).await?))
+    Ok(WindowMetrics {
+        machine_use: cores.map(MachineUse::of),
+        ..counters.end(&cluster.statuses(&cluster.ids()).await?)
+    })
 }
 
 /// Waits for `milestone`, and no longer if a replica ends meanwhile that nobody killed.

@@ -127,6 +127,10 @@ pub struct Summary {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Option<crate::schema::Spread>"))]
     pub replica_cpu_us_per_command: Option<Spread>,
+    /// CPU time of the machine that is in no process's account, for each acknowledged command.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Option<crate::schema::Spread>"))]
+    pub unattributed_cpu_us_per_command: Option<Spread>,
     /// How many commands one sync of one replica carried on average.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Option<crate::schema::Spread>"))]
@@ -135,6 +139,10 @@ pub struct Summary {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Option<crate::schema::Spread>"))]
     pub gap_ms: Option<Spread>,
+    /// The same, divided by the time that the system's timers take to notice a silent leader.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Option<crate::schema::Spread>"))]
+    pub gap_by_detection: Option<Spread>,
 }
 
 /// The baseline's figures over those of a system.

@@ -29,6 +29,12 @@ pub fn read(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
+/// A file of a format that has only this version, or `None` if there is no such file.
+pub fn read_versioned<T: DeserializeOwned>(path: &Path, version: u32) -> anyhow::Result<Option<T>> {
+    let parsed = read(path)?.map(|bytes| parse(path, &bytes, version..=version));
+    parsed.transpose()
+}
+
 /// Writes `value` as JSON. A reader never sees half of it.
 pub fn write(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
     let text = serde_json::to_string_pretty(value)

@@ -85,10 +85,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn published_logs_say_what_their_results_say() {
+    fn stored_logs_say_what_their_results_say() {
         for name in ["peak", "lone", "open", "kill"] {
             let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
-                .join("../../results/published")
+                .join("../tests/results")
                 .join(name);
             let path = folder.join("latency.hlog");
             let bytes = std::fs::read(&path).unwrap();

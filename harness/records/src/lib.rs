@@ -3,7 +3,8 @@
 //! [`names`] lists the files of a result folder. `result.json` is a [`run_result`] or a [`chaos_result`]; beside it are
 //! `environment.json` ([`environment_file`]), `timeline.csv` ([`timeline`]) and `latency.hlog` ([`latency_log`]). A
 //! comparison adds `comparison.json` ([`comparison`]), a profile `profile.json` ([`profile`]), a search for the highest rate
-//! `peak.json` ([`peak`]). A [`recipe`] passes between two
+//! `peak.json` ([`peak`]). `calibration.json` is a [`calibration`], `trend.json` a [`trend`].
+//! A [`recipe`] passes between two
 //! programs. Each has a schema version of its own. Keys that a reader does not know are ignored, and words that it does not
 //! know are kept ([`word`]).
 //!
@@ -17,6 +18,7 @@
     deny(clippy::print_stdout, clippy::print_stderr, clippy::unwrap_used)
 )]
 
+pub mod calibration;
 pub mod chaos_result;
 pub mod chaos_timeline;
 pub mod comparison;
@@ -33,6 +35,7 @@ pub mod latency_log;
 pub mod links_report;
 pub mod load_file;
 pub mod load_result;
+pub mod machine_use;
 pub mod minute;
 pub mod mix;
 pub mod names;
@@ -49,6 +52,7 @@ pub mod summary_row;
 pub mod surge;
 pub mod system;
 pub mod timeline;
+pub mod trend;
 pub mod verdict;
 pub mod verification;
 pub mod word;

@@ -71,11 +71,7 @@ pub struct PeakStep {
 impl Peak {
     /// That of a folder, if a search wrote it.
     pub fn read(folder: &Path) -> anyhow::Result<Option<Peak>> {
-        let path = folder.join(names::PEAK);
-        match file::read(&path)? {
-            Some(bytes) => file::parse(&path, &bytes, SCHEMA_VERSION..=SCHEMA_VERSION).map(Some),
-            None => Ok(None),
-        }
+        file::read_versioned(&folder.join(names::PEAK), SCHEMA_VERSION)
     }
 }
 

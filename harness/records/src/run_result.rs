@@ -22,6 +22,7 @@ use crate::load_file::Load;
 use crate::load_result::{
     KindLatencies, Latency, LoadMinute, LoadResult, SurgeResult, TimelineSummary,
 };
+use crate::machine_use::MachineUse;
 use crate::minute::Minute;
 use crate::mix::Mix;
 use crate::offer::{self, OfferRates};
@@ -31,6 +32,9 @@ use crate::word::Word;
 
 /// The network of runs whose processes share the loopback interface.
 const LOOPBACK: &str = "loopback";
+
+/// From this share of what a disk takes, it decides the figures of a run.
+const NEAR_LIMIT: f64 = 0.8;
 
 /// Raised when a key changes its meaning or goes away.
 pub const SCHEMA_VERSION: u32 = 1;
@@ -118,6 +122,13 @@ pub struct RunResult {
     /// CPU time of the load, for each acknowledged command.
     #[serde(default)]
     pub client_cpu_us_per_command: f64,
+    /// CPU time that is in no process's account, for each acknowledged command: all that the machine was not idle, less that of all
+    /// processes. It is an estimate, and absent from runs on several machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unattributed_cpu_us_per_command: Option<f64>,
+    /// What the cores of the machine did in the measured window; absent from runs on several machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine_use: Option<MachineUse>,
     /// Syncs of all replicas together.
     #[serde(default)]
     pub syncs: u64,
@@ -192,6 +203,12 @@ pub struct RunResult {
     /// What each fault did: when it began and ended, the longest gap, and when the service had recovered.
     #[serde(default)]
     pub faults: Vec<FaultReport>,
+    /// Of a run with faults: the mean time from the last sign of a leader until another replica acts, as it follows from the system's timers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detection_ms: Option<f64>,
+    /// The longest round trip between two replicas that the network was asked for, rounded up; absent if it adds no delay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_trip_ms: Option<u64>,
     /// What was between the processes: `loopback`, or the preset or file of a network in which each has a host of its own.
     /// Older results were on the loopback interface. `synod load` has the address of the system here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -282,6 +299,19 @@ impl RunResult {
             Some(new) => begun.is_some_and(|begun| 4 * new > *begun),
             None => offer::log_reused(counters) == Some(false),
         }
+    }
+
+    /// Whether the replicas of one machine asked almost as much of its disk as the calibration found it to take.
+    pub fn is_at_limit_of_disk(&self) -> bool {
+        let Some(calibrated) = &self.machine.calibration else {
+            return false;
+        };
+        let is_near = |per_s: f64, limit: u64| per_s >= NEAR_LIMIT * limit as f64;
+        let syncs_per_s = self.syncs as f64 / f64::from(self.seconds);
+        let bytes_per_s = self.disk_bytes_per_command * self.throughput_per_s;
+        let syncs_max = calibrated.throttled_syncs_per_s;
+        syncs_max.is_some_and(|limit| is_near(syncs_per_s, limit))
+            || (self.syncs > 0 && is_near(bytes_per_s, calibrated.disk_bytes_per_s))
     }
 
     /// The longest time without an acknowledgement that belongs to a fault, in milliseconds. Older results have only that

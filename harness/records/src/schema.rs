@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::Value;
 
+use crate::calibration::Calibration;
 use crate::chaos_result::ChaosResult;
 use crate::comparison::Comparison;
 use crate::environment_file::EnvironmentFile;
@@ -21,10 +22,11 @@ use crate::peak::Peak;
 use crate::profile::Profile;
 use crate::run_result::RunResult;
 use crate::summary_row::SummaryRow;
+use crate::trend::Trend;
 use crate::{chaos_timeline, timeline};
 
 /// By the names of their files.
-fn all() -> [(&'static str, Value); 9] {
+fn all() -> [(&'static str, Value); 11] {
     [
         ("run-result", of::<RunResult>()),
         ("chaos-result", of::<ChaosResult>()),
@@ -32,6 +34,8 @@ fn all() -> [(&'static str, Value); 9] {
         ("comparison", of::<Comparison>()),
         ("profile", of::<Profile>()),
         ("peak", of::<Peak>()),
+        ("calibration", of::<Calibration>()),
+        ("trend", of::<Trend>()),
         ("timeline", of::<timeline::Row>()),
         ("chaos-timeline", of::<chaos_timeline::Row>()),
         ("summary", of::<SummaryRow>()),

@@ -18,8 +18,12 @@ pub enum System {
     Openraft,
     /// OmniPaxos inside Synod's replica process
     Omnipaxos,
-    /// etcd, if it is installed
+    /// etcd as it comes, if it is installed
     Etcd,
+    /// etcd with timers that notice a silent leader as soon as Synod's
+    EtcdTuned,
+    /// etcd with clients that put up to 256 writes into one transaction, as Synod's put commands into a request
+    EtcdBatched,
     /// Apache ZooKeeper, if it is installed
     Zookeeper,
     /// NATS JetStream with a sync per write, if it is installed
@@ -44,6 +48,8 @@ impl System {
             | (System::RaftRs | System::Openraft | System::Omnipaxos, _) => Family::Baseline,
             (
                 System::Etcd
+                | System::EtcdTuned
+                | System::EtcdBatched
                 | System::Zookeeper
                 | System::Nats
                 | System::NatsDefault
@@ -70,7 +76,10 @@ impl System {
         match (self, consistency) {
             (System::Synod, _) => true,
             (System::RaftRs | System::Openraft, Consistency::Quorum | Consistency::Lease) => true,
-            (System::Etcd | System::Redis, Consistency::Quorum) => true,
+            (
+                System::Etcd | System::EtcdTuned | System::EtcdBatched | System::Redis,
+                Consistency::Quorum,
+            ) => true,
             (_, consistency) => consistency == Consistency::Log && !self.is_external(),
         }
     }

@@ -35,8 +35,11 @@ impl Lack {
 
 /// Every figure that both sides have.
 pub fn cell(before: &LoadedCell, after: &LoadedCell) -> Vec<Judged> {
+    // These two follow from another figure or are rough estimates, and each verdict makes the others less sharp.
+    let left_out = [Figure::UnattributedCpu, Figure::GapByDetection];
     let figures = Figure::ALL.into_iter();
     figures
+        .filter(|figure| !left_out.contains(figure))
         .filter_map(|figure| judge(figure, before, after))
         .collect()
 }

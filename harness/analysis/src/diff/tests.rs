@@ -105,6 +105,8 @@ fn cell(runs: Vec<RunFolder>) -> LoadedCell {
             replica_cpu_us_per_command: Some(spread),
             commands_per_sync: Some(spread),
             gap_ms: None,
+            unattributed_cpu_us_per_command: None,
+            gap_by_detection: None,
         },
         ratio: None,
         flags: Vec::new(),

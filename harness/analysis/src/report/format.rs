@@ -54,9 +54,12 @@ fn digits(value: f64) -> String {
 pub fn figure(figure: Figure, value: f64) -> String {
     match figure {
         Figure::Throughput => format!("{}/s", count(value)),
-        Figure::P50 | Figure::P99 | Figure::P999 | Figure::ReplicaCpu => micros(value),
+        Figure::P50 | Figure::P99 | Figure::P999 | Figure::ReplicaCpu | Figure::UnattributedCpu => {
+            micros(value)
+        }
         Figure::CommandsPerSync => count(value),
         Figure::Gap => micros(value * 1e3),
+        Figure::GapByDetection => format!("{}×", digits(value)),
     }
 }
 
@@ -70,6 +73,14 @@ pub fn interval(of: Figure, spread: &Spread) -> String {
     match (low.rsplit_once(' '), high.rsplit_once(' ')) {
         (Some((value, unit)), Some((_, other))) if unit == other => format!("{value}…{high}"),
         _ => format!("{}…{high}", low.trim_end_matches("/s")),
+    }
+}
+
+/// The median, and behind it its interval if it has one.
+pub fn with_interval(of: Figure, spread: &Spread) -> String {
+    match spread.n {
+        0 | 1 => figure(of, spread.median),
+        _ => format!("{} ({})", figure(of, spread.median), interval(of, spread)),
     }
 }
 

@@ -1,11 +1,13 @@
 //! Systems as their projects write them, at the beginning of a heading as well.
 
-const NAMES: [(&str, &str); 10] = [
+const NAMES: [(&str, &str); 12] = [
     ("synod", "Synod"),
     ("raft-rs", "raft-rs"),
     ("openraft", "openraft"),
     ("omnipaxos", "OmniPaxos"),
     ("etcd", "etcd"),
+    ("etcd-tuned", "etcd with short timers"),
+    ("etcd-batched", "etcd with transactions"),
     ("zookeeper", "ZooKeeper"),
     ("nats", "NATS"),
     ("nats-default", "NATS as it comes"),

@@ -1,7 +1,7 @@
 //! The page: one file, no scripts, nothing from elsewhere.
 
 mod facts;
-mod figures;
+pub mod figures;
 pub mod notes;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -140,9 +140,9 @@ fn reading() -> Markup {
                  and commands per sync are steadier."
             }
             li {
-                "Replica CPU is that of all replica processes together, including the kernel's threads that work for them. What \
-                 the kernel does elsewhere (the file system's journal, interrupts of disk and network) is not part of any \
-                 figure, and a system that writes through the page cache has more of it. Commands per sync are those that one \
+                "Replica CPU is that of all replica processes together, including the kernel's threads that belong to them. \
+                 Unattributed CPU estimates what the kernel does elsewhere (the file system's journal, interrupts of disk and \
+                 network): all the time in which the machine was not idle, less that of all processes. Commands per sync are those that one \
                  sync of one replica made durable, on average."
             }
             li {

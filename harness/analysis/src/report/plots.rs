@@ -1,13 +1,14 @@
 //! All plots that the data of a report allows.
 
 mod cdf;
-mod cluster_size;
-mod figures;
-mod hockey_stick;
+pub mod figures;
+pub mod growth;
+pub mod hockey_stick;
 mod overlay;
 mod steps;
 mod timeline;
 
+use crate::report::dimension::Dimension;
 use crate::report::plot::Section;
 use crate::report::view::View;
 
@@ -15,18 +16,20 @@ use crate::report::view::View;
 const PLOTS_MAX: usize = 240;
 
 pub fn sections(view: &View<'_>) -> Vec<Section> {
+    let dimensions = Dimension::ALL.into_iter();
+    let grown = dimensions.flat_map(|dimension| growth::plots(view, dimension, &growth::FIGURES));
     let mut sections: Vec<Section> = [
         (
             "Latency against throughput",
             hockey_stick::NOTE,
             hockey_stick::plots(view),
         ),
+        ("Growth", growth::NOTE, grown.collect()),
         (
-            "Cluster size",
-            cluster_size::NOTE,
-            cluster_size::plots(view),
+            "Side by side",
+            figures::NOTE,
+            figures::plots(view, &figures::FIGURES),
         ),
-        ("Side by side", figures::NOTE, figures::plots(view)),
         ("Latency distribution", cdf::NOTE, cdf::plots(view)),
         ("Under faults", overlay::NOTE, overlay::plots(view)),
         ("Over time", timeline::NOTE, timeline::plots(view)),

@@ -73,8 +73,10 @@ fn heading(figure: Figure) -> &'static str {
         Figure::P99 => "p99",
         Figure::P999 => "p99.9",
         Figure::ReplicaCpu => "Replica CPU / command",
+        Figure::UnattributedCpu => "Unattributed CPU",
         Figure::CommandsPerSync => "Commands / sync",
         Figure::Gap => "Longest gap",
+        Figure::GapByDetection => "Gap ÷ detection",
     }
 }
 

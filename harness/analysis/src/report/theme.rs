@@ -33,12 +33,14 @@ pub const P99: Role = role("p99", 0xBA5B00, 0xFFB05C);
 pub const MAX: Role = role("max", 0x958E9E, 0x8F879A);
 
 const SYNOD: Role = role("s-synod", 0x0B5FC0, 0x63AEFF);
-const KNOWN: [(&str, Role); 9] = [
+const KNOWN: [(&str, Role); 11] = [
     ("synod", SYNOD),
     ("raft-rs", role("s-raft-rs", 0xC8501E, 0xFF9763)),
     ("openraft", role("s-openraft", 0x0F8A64, 0x46D3A4)),
     ("omnipaxos", role("s-omnipaxos", 0x9A4394, 0xE594DF)),
     ("etcd", role("s-etcd", 0xA97B00, 0xE6BE4B)),
+    ("etcd-tuned", role("s-etcd-tuned", 0x6E5A1E, 0xF3DFA2)),
+    ("etcd-batched", role("s-etcd-batched", 0x7F6A00, 0xC99A2E)),
     ("zookeeper", role("s-zookeeper", 0x2E9CCA, 0x7FD6F7)),
     ("nats", role("s-nats", 0x5D4037, 0xC9A896)),
     ("rabbitmq", role("s-rabbitmq", 0x7A8A1E, 0xC5D65A)),

@@ -150,14 +150,17 @@ fn cost_tiles(run: &RunFolder) -> Vec<Markup> {
         let clients = format::micros(result.client_cpu_us_per_command);
         return vec![tile("Client CPU / command", &clients, "")];
     }
+    let unattributed = result.unattributed_cpu_us_per_command;
+    let unattributed = unattributed.map(|us| format!(", unattributed {}", format::micros(us)));
     let plural = if result.elections == 1 { "" } else { "s" };
     vec![
         tile(
             "Replica CPU / command",
             &format::micros(result.replica_cpu_us_per_command),
             &format!(
-                "clients {}",
-                format::micros(result.client_cpu_us_per_command)
+                "clients {}{}",
+                format::micros(result.client_cpu_us_per_command),
+                unattributed.unwrap_or_default()
             ),
         ),
         tile(

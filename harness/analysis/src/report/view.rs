@@ -9,9 +9,9 @@ use synod_records::system::Transport;
 use crate::cell::LoadedCell;
 use crate::collection::Collection;
 use crate::figure::Figure;
-use crate::report::names;
 use crate::report::picture::{CurveStyle, Line, Marker};
 use crate::report::theme::{self, Role};
+use crate::report::{format, names};
 
 pub struct View<'a> {
     pub collection: &'a Collection,
@@ -254,22 +254,19 @@ pub fn load_order(load: &Load) -> (u8, u64, u32) {
     }
 }
 
+/// How much is offered, whoever offers it.
+pub fn offer_label(load: &Load) -> String {
+    match load {
+        Load::Closed { outstanding, .. } => {
+            format!("{} outstanding", format::thousands(u64::from(*outstanding)))
+        }
+        Load::Open { rate, .. } => format!("open loop of {}/s", format::count(*rate as f64)),
+    }
+}
+
 /// With the number of clients if it is more than a handful.
 pub fn load_label(load: &Load) -> String {
-    let offered = match load {
-        Load::Closed { outstanding, .. } => {
-            format!(
-                "{} outstanding",
-                crate::report::format::thousands(u64::from(*outstanding))
-            )
-        }
-        Load::Open { rate, .. } => {
-            format!(
-                "open loop of {}/s",
-                crate::report::format::count(*rate as f64)
-            )
-        }
-    };
+    let offered = offer_label(load);
     match load.clients() {
         0..=FEW_CLIENTS => offered,
         _ => format!("{offered}, {}", load.clients_label()),

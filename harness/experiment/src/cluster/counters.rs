@@ -7,6 +7,7 @@ use synod_engine::metrics::{Kind, Metric, Readings};
 use synod_engine::wire::client::ReplicaStatus;
 use synod_node::metrics;
 use synod_process::usage::{DISK_WRITTEN_BYTES, Usage};
+use synod_records::machine_use::MachineUse;
 
 /// What one replica reports. Servers of other projects have only the metrics of [`of_process`].
 pub type Status = ReplicaStatus;
@@ -20,12 +21,14 @@ pub struct WindowCounters {
 }
 
 /// The metrics of all replicas over the window, combined as their kinds demand.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct WindowMetrics {
     /// What was counted inside the window, summed over all replicas.
     pub counters: BTreeMap<String, u64>,
     /// Gauges and watermarks at the end of the window, by replica.
     pub gauges: BTreeMap<u8, BTreeMap<String, u64>>,
+    /// What the whole machine did meanwhile, if there is only one.
+    pub machine_use: Option<MachineUse>,
 }
 
 /// What the kernel counts for a process, whatever it is.
@@ -65,6 +68,7 @@ impl WindowCounters {
         WindowMetrics {
             counters: self.carried,
             gauges,
+            machine_use: None,
         }
     }
 }

@@ -4,11 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use serde::Serialize;
-use synod_engine::config::Timers;
 use synod_network::network::Network;
 use synod_network::presets::LOOPBACK;
-use synod_node::choices::{Acknowledgement, BackendChoice, Consistency, MachineChoice};
-use synod_node::replica_file::TimersTable;
+use synod_node::choices::{Acknowledgement, BackendChoice, MachineChoice};
 use synod_process::command_line;
 use synod_process::progress::Progress;
 use synod_records::load_file::Load;
@@ -26,8 +24,6 @@ use crate::system::on_hosts::Hosts;
 
 /// A command without a reply for this long has failed: far beyond a change of leader or a restart of everything.
 const DEADLINE_MS: u64 = 15_000;
-/// How long leases last if reads use them.
-const LEASE_MS: u64 = 200;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Plan {
@@ -54,6 +50,9 @@ pub struct Plan {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_distance_bytes: Option<u64>,
     pub out: PathBuf,
+    /// The folder in which calibrations are looked for.
+    #[serde(skip)]
+    pub calibrations: PathBuf,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data: Option<PathBuf>,
     /// The machines to run on, if not this one alone.
@@ -112,6 +111,7 @@ impl Plan {
             deadline_ms: DEADLINE_MS,
             snapshot_distance_bytes: experiment.snapshot_distance_bytes,
             out: experiment.out.clone(),
+            calibrations: experiment.out.clone(),
             data: experiment.data.clone(),
             inventory: experiment.inventory.clone(),
             keep_data: experiment.keep_data,
@@ -142,31 +142,6 @@ impl Plan {
             data: self.data.as_deref(),
             replicas: self.replicas,
             keep_data: self.keep_data,
-        }
-    }
-
-    /// Replicas that are far from each other have to wait longer before they give each other up; every system gets the
-    /// same times, which grow with the longest round trip. Leases end before a leader is given up.
-    pub fn timers(&self) -> TimersTable {
-        let reads = self.mix.map(|mix| mix.consistency);
-        let lease_ms = (reads == Some(Consistency::Lease)).then_some(LEASE_MS);
-        let trip_ms = self.network.as_ref();
-        let trip_ms = trip_ms.map_or(0, |network| network.round_trip_ms_max(self.replicas));
-        if trip_ms == 0 {
-            return TimersTable {
-                lease_ms,
-                ..TimersTable::default()
-            };
-        }
-        let millis = |ns: u64| ns / 1_000_000;
-        let usual = Timers::default();
-        TimersTable {
-            heartbeat_ms: Some(millis(usual.heartbeat_ns) + trip_ms),
-            election_timeout_ms: Some(millis(usual.election_timeout_ns) + 5 * trip_ms),
-            election_jitter_ms: Some(millis(usual.election_jitter_ns) + trip_ms),
-            retransmit_ms: Some(millis(usual.retransmit_ns) + 4 * trip_ms),
-            lease_ms: lease_ms.map(|lease_ms| lease_ms + 5 * trip_ms),
-            ..TimersTable::default()
         }
     }
 

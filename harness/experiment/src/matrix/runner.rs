@@ -7,13 +7,14 @@ use std::time::Instant;
 
 use anyhow::Context;
 use synod_analysis::collection::{Collection, Source};
-use synod_analysis::report;
+use synod_analysis::{outlook, report};
 use synod_process::failure::NotInstalled;
 use synod_process::interrupt;
 use synod_process::log::note;
 use synod_process::numbers::time;
 use synod_process::output::say;
 use synod_process::progress::{Progress, thousands};
+use synod_records::calibration::calibrated_machine;
 use synod_records::comparison::{Comparison, Kind, Skipped};
 use synod_records::run_folder::RunFolder;
 use synod_records::system::{System, Transport};
@@ -99,6 +100,9 @@ impl MatrixRunner<'_> {
     /// A run that fails is noted, and the next one is done.
     fn perform(&self) -> anyhow::Result<Finished> {
         let progress = Progress::new();
+        if let Some(outlook) = self.outlook() {
+            progress.step(&outlook);
+        }
         let subjects = &self.systems.subjects;
         let turns: Vec<Turn> = schedule(self.matrix)
             .into_iter()
@@ -155,6 +159,19 @@ impl MatrixRunner<'_> {
         })
     }
 
+    /// The folder that has this comparison among others.
+    fn results(&self) -> &Path {
+        self.directory.parent().unwrap_or(&self.directory)
+    }
+
+    /// What so many runs can show, said before the time is spent.
+    fn outlook(&self) -> Option<String> {
+        let data = self.data.as_deref().unwrap_or(&self.directory);
+        let machine = calibrated_machine(data, self.results());
+        let outlook = outlook::of_runs(&machine, self.matrix.repeat);
+        self.inventory.is_none().then_some(outlook)
+    }
+
     /// A run that is complete. What an interruption left of another is removed.
     fn kept(&self, name: &str) -> anyhow::Result<Option<RunFolder>> {
         let path = self.directory.join(RUNS).join(name);
@@ -205,6 +222,7 @@ impl MatrixRunner<'_> {
         };
         let mut plan = Plan::new(&experiment, subject.clone())?;
         plan.command_line = self.command_line.clone();
+        plan.calibrations = self.results().to_owned();
         let progress = Arc::new(Progress::within(format!("{head}: {}:", turn.point.label())));
         run::perform(&plan, &progress)
     }

@@ -11,10 +11,14 @@ pub struct Turn {
 }
 
 /// Conditions one after the other; under each, the systems take turns (A B C, B C A, C A B, …), so that what changes
-/// on the machine meanwhile meets all of them, and nobody always runs after the same neighbour.
+/// on the machine meanwhile meets all of them, and nobody always runs after the same neighbour. Of a single system it is the conditions that
+/// are compared, so they take turns.
 pub fn schedule(matrix: &Matrix) -> Vec<Turn> {
     let points = matrix.points();
-    let each = matrix.systems_under_test().len();
+    let each = match matrix.systems_under_test().len() {
+        1 => points.len().max(1),
+        systems => systems,
+    };
     let mut turns = Vec::new();
     for group in points.chunks(each) {
         for repeat in 0..matrix.repeat {
@@ -60,5 +64,19 @@ mod tests {
             })
             .collect();
         assert_eq!(folders, expected);
+    }
+
+    #[test]
+    fn of_a_single_system_the_conditions_take_turns() {
+        let matrix = Matrix {
+            systems: vec![System::Synod],
+            replicas: vec![3, 5, 7],
+            outstanding: vec![64],
+            repeat: 2,
+            ..Matrix::default()
+        };
+        let turns = schedule(&matrix);
+        let sizes = turns.iter().map(|turn| turn.point.conditions.replicas);
+        assert_eq!(sizes.collect::<Vec<_>>(), [3, 5, 7, 5, 7, 3]);
     }
 }

@@ -69,7 +69,8 @@ fn footnote(comparison: &Comparison) -> String {
     };
     format!(
         "\n{medians}\nSynod ÷ system: throughput of Synod over that of the system (geometric means), over the same transport \
-         where it has it.{decided}\nCPU: of all replicas, per command. Per sync: commands that one sync of one replica carried."
+         where it has it.{decided}\nCPU: per command, of all replicas + an estimate of what is in no process's account.\n\
+         Per sync: commands that one sync of one replica carried."
     )
 }
 
@@ -90,6 +91,7 @@ fn row(cell: &Cell) -> [String; 8] {
     let optional = |spread: Option<Spread>, show: fn(f64) -> String| {
         spread.map_or_else(|| "–".into(), |spread| show(spread.median))
     };
+    let two_digits = |cpu| format!("{cpu:.2}");
     let name = match cell.transport.as_str() {
         "own" => cell.system.to_string(),
         transport => format!("{} ({transport})", cell.system),
@@ -106,15 +108,20 @@ fn row(cell: &Cell) -> [String; 8] {
             .map_or_else(String::new, |ratios| ratio(ratios.throughput)),
         micros(summary.p50_us.median),
         interval(&summary.p99_us, micros),
-        optional(summary.replica_cpu_us_per_command, |cpu| {
-            format!("{cpu:.2}")
-        }),
+        format!(
+            "{} + {}",
+            optional(summary.replica_cpu_us_per_command, two_digits),
+            optional(summary.unattributed_cpu_us_per_command, two_digits)
+        ),
         optional(summary.commands_per_sync, |commands| {
             format!("{commands:.1}")
         }),
         format!(
-            "{}{flags}",
-            optional(summary.gap_ms, |gap| micros(gap * 1e3))
+            "{}{}{flags}",
+            optional(summary.gap_ms, |gap| micros(gap * 1e3)),
+            summary.gap_by_detection.map_or_else(String::new, |times| {
+                format!(" = {:.2} × detection", times.median)
+            })
         ),
     ]
 }

@@ -93,6 +93,11 @@ impl Outcome {
                 commands,
                 3,
             ),
+            unattributed_cpu_us_per_command: window.machine_use.map(|used| {
+                let seconds = load.measured_seconds(plan.seconds);
+                ratio(used.unattributed_cores * seconds * 1e6, commands, 3)
+            }),
+            machine_use: window.machine_use,
             syncs,
             commands_per_sync: ratio(commands, syncs_of_one, 2),
             elections: window.counter(metrics::ELECTIONS),
@@ -111,6 +116,8 @@ impl Outcome {
             seed: plan.seed,
             warmup_s: plan.warmup_s,
             faults,
+            detection_ms: plan.detection_ms(),
+            round_trip_ms: Some(plan.round_trip_ms()).filter(|ms| *ms > 0),
             network: Some(plan.network_label()),
             link_report: links,
             minutes,

@@ -13,6 +13,7 @@ use synod_records::fault_report::FaultReport;
 use synod_records::generator::Generator;
 use synod_records::links_report::{LinksReport, Passed};
 use synod_records::load_result::KindLatencies;
+use synod_records::machine_use::MachineUse;
 use synod_records::minute::Taken;
 
 use crate::experiment::Plan;
@@ -162,11 +163,16 @@ fn offer_rows(rows: &mut Rows, result: &RunResult) {
 
 /// What the commands cost in processor time and syncs.
 pub fn spent_rows(rows: &mut Rows, result: &RunResult) {
+    let unattributed = result.unattributed_cpu_us_per_command;
+    let unattributed =
+        unattributed.map(|us| format!(", and about {us} µs in no process's account"));
     rows.row(
         "CPU",
         &format!(
-            "replicas {} µs, clients {} µs per command",
-            result.replica_cpu_us_per_command, result.client_cpu_us_per_command
+            "replicas {} µs, clients {} µs per command{}",
+            result.replica_cpu_us_per_command,
+            result.client_cpu_us_per_command,
+            unattributed.unwrap_or_default()
         ),
     );
     rows.row(
@@ -181,6 +187,15 @@ pub fn spent_rows(rows: &mut Rows, result: &RunResult) {
 
 fn cost_rows(rows: &mut Rows, result: &RunResult) {
     spent_rows(rows, result);
+    for complaint in result.machine_use.iter().flat_map(MachineUse::complaints) {
+        rows.row("DISTURBED", &complaint);
+    }
+    if result.is_at_limit_of_disk() {
+        rows.row(
+            "disk",
+            "near the limit that the calibration found: throughput and tails are partly the disk's",
+        );
+    }
     if result.had_new_log_files() {
         rows.row(
             "log",
@@ -193,6 +208,13 @@ fn cost_rows(rows: &mut Rows, result: &RunResult) {
     for fault in &result.faults {
         let line = [fault_line(fault), fault.recovery()];
         rows.row("fault", line.join("; ").trim_end_matches("; "));
+    }
+    if let Some(ms) = result.detection_ms {
+        let times = result.longest_gap_ms / ms;
+        let text = format!(
+            "{ms} ms for a silent leader, by the timers; the longest gap is {times:.2} times that"
+        );
+        rows.row("detection", &text);
     }
     rows.row("elections", &result.elections.to_string());
     early_row(rows, result);

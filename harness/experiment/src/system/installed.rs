@@ -19,7 +19,9 @@ pub fn expect(system: System) -> anyhow::Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain(FOLDERS.map(PathBuf::from));
     let (file, package, folders): (_, _, Vec<PathBuf>) = match system {
-        System::Etcd => ("etcd", "etcd-server", folders.collect()),
+        System::Etcd | System::EtcdTuned | System::EtcdBatched => {
+            ("etcd", "etcd-server", folders.collect())
+        }
         System::Nats | System::NatsDefault => ("nats-server", "nats-server", folders.collect()),
         System::Redis => ("redis-server", "redis-server", folders.collect()),
         System::Zookeeper => (

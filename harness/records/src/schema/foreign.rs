@@ -17,6 +17,12 @@ pub struct Environment {
     cores: usize,
     /// Main memory.
     memory_bytes: u64,
+    /// The CPU time that a container or another control group allows, as a number of cores; absent without a limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cpu_quota_cores: Option<f64>,
+    /// The memory that it allows, if that is less than the machine has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    memory_limit_bytes: Option<u64>,
     /// The frequency governor of the processor.
     governor: String,
     /// The disk that the replicas write to.
@@ -27,6 +33,29 @@ pub struct Environment {
     build_profile: String,
     /// The commit of the build.
     commit: String,
+    /// What `synod calibrate` last found on this machine, if its folder lay beside that of the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    calibration: Option<Calibrated>,
+}
+
+/// What results keep of a calibration.
+#[derive(JsonSchema)]
+struct Calibrated {
+    /// When it ended, in seconds since 1970.
+    unix_time_s: u64,
+    /// Why it found figures of this machine untrustworthy.
+    problems: Vec<String>,
+    /// The standard deviation of the logarithm of the throughput over equal runs.
+    throughput_scatter: f64,
+    /// The same of the median latency.
+    p50_scatter: f64,
+    /// The same of the p99 latency.
+    p99_scatter: f64,
+    /// The rate of synced writes at which the disk stalled or fell behind; absent if it took all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    throttled_syncs_per_s: Option<u64>,
+    /// What the disk takes in large synced writes.
+    disk_bytes_per_s: u64,
 }
 
 /// The file system of a directory, and its device.

@@ -1,4 +1,4 @@
-//! Every published result is read through the type of its format, and is as its schema says when it is written again.
+//! Every published result, and each one of an earlier release that tests keep, is read through the type of its format, and is as its schema says when it is written again.
 
 use std::path::{Path, PathBuf};
 
@@ -8,11 +8,13 @@ use serde_json::Value;
 
 use super::conformity::check;
 use super::{all, repository};
+use crate::calibration::Calibration;
 use crate::chaos_result::{self, ChaosResult};
 use crate::comparison::{self, Comparison};
 use crate::environment_file::EnvironmentFile;
 use crate::run_folder::RunFolder;
 use crate::run_result::{self, RunResult};
+use crate::trend::Trend;
 use crate::{chaos_timeline, experiment, file, names};
 
 fn conforms<T: Serialize>(schema: &str, value: &T, path: &Path) {
@@ -30,7 +32,9 @@ fn read<T: DeserializeOwned>(path: &Path, versions: std::ops::RangeInclusive<u32
 /// All folders with a file of this name.
 fn folders_with(name: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let mut unseen = vec![repository().join("results/published")];
+    let mut unseen = ["results/published", "harness/tests/results"]
+        .map(|folder| repository().join(folder))
+        .to_vec();
     while let Some(folder) = unseen.pop() {
         let entries = std::fs::read_dir(&folder).unwrap();
         unseen.extend(
@@ -83,6 +87,16 @@ fn published_comparisons_are_read() {
         let versions = comparison::OLDEST_SCHEMA_VERSION..=comparison::SCHEMA_VERSION;
         let comparison: Comparison = read(&path, versions);
         conforms("comparison", &comparison, &path);
+    }
+}
+
+#[test]
+fn published_calibrations_and_trends_are_read() {
+    for folder in folders_with(names::CALIBRATION) {
+        conforms("calibration", &Calibration::read(&folder).unwrap(), &folder);
+    }
+    for folder in folders_with(names::TREND) {
+        conforms("trend", &Trend::read(&folder).unwrap(), &folder);
     }
 }
 

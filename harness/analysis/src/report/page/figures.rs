@@ -61,7 +61,8 @@ fn side_by_side<'a>(figures: impl IntoIterator<Item = &'a Markup>) -> Markup {
     }
 }
 
-fn figure(plot: &Plot, note: &str, with_note: bool) -> anyhow::Result<Markup> {
+/// A plot for wide and for narrow screens, with its figures as a table. `note` holds for all plots of its kind.
+pub fn figure(plot: &Plot, note: &str, with_note: bool) -> anyhow::Result<Markup> {
     let description = format!("{note} {}", plot.caption);
     let description = description.trim_end();
     Ok(html! {

@@ -10,7 +10,7 @@ use crate::report::view::{Entry, View};
 pub const NOTE: &str =
     "Bars are medians, whiskers their confidence intervals, and dots single runs.";
 
-const FIGURES: [Figure; 5] = [
+pub const FIGURES: [Figure; 5] = [
     Figure::Throughput,
     Figure::P99,
     Figure::ReplicaCpu,
@@ -18,7 +18,7 @@ const FIGURES: [Figure; 5] = [
     Figure::Gap,
 ];
 
-pub fn plots(view: &View<'_>) -> Vec<Plot> {
+pub fn plots(view: &View<'_>, figures: &[Figure]) -> Vec<Plot> {
     let mut plots = Vec::new();
     for (conditions, load, entries) in view.by_load() {
         // A single bar says no more than its number, and several cluster sizes are drawn as curves.
@@ -29,7 +29,7 @@ pub fn plots(view: &View<'_>) -> Vec<Plot> {
         if entries.len() < 2 || !one_size {
             continue;
         }
-        for figure in FIGURES {
+        for &figure in figures {
             let place = view.place(&conditions, Some(replicas), Some(load));
             let title = view.title(figure.label(), &place);
             plots.extend(plot(title, figure, &entries));
