@@ -2,10 +2,12 @@
 //! alone: it is never asked to be fast.
 
 use std::collections::HashMap;
-use std::io::{self, BufRead, BufReader, BufWriter, Write};
+use std::io::{self, BufReader, BufWriter, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
+
+use synod_calibration::stub::command;
 
 /// What is wrong with the server. Times count from its first write.
 #[derive(Clone, Copy, Debug, Default)]
@@ -177,27 +179,4 @@ impl Shared {
             std::thread::sleep(until.saturating_duration_since(now));
         }
     }
-}
-
-/// The next command: an array of byte strings. `None` at the end.
-fn command(input: &mut impl BufRead) -> io::Result<Option<Vec<Vec<u8>>>> {
-    let Some(count) = length(input, '*')? else {
-        return Ok(None);
-    };
-    let mut words = Vec::new();
-    for _ in 0..count {
-        let length = length(input, '$')?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        let mut word = vec![0; length + 2];
-        input.read_exact(&mut word)?;
-        word.truncate(length);
-        words.push(word);
-    }
-    Ok(Some(words))
-}
-
-fn length(input: &mut impl BufRead, kind: char) -> io::Result<Option<usize>> {
-    let mut line = String::new();
-    input.read_line(&mut line)?;
-    let digits = line.strip_prefix(kind).map(str::trim_end);
-    Ok(digits.and_then(|digits| digits.parse().ok()))
 }
