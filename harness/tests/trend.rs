@@ -1,0 +1,100 @@
+//! `synod trend` over a repository whose commits build in a moment, and say how many instructions they take.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::common::{directory, synod};
+
+const MANIFEST: &str = "[workspace]\n[package]\nname = \"synod\"\nversion = \"0.0.0\"\nedition = \"2024\"\n\
+                        [[bin]]\nname = \"synod\"\npath = \"engine/src/main.rs\"\n";
+const LOCK: &str = "version = 4\n\n[[package]]\nname = \"synod\"\nversion = \"0.0.0\"\n";
+
+fn git(repository: &Path, words: &[&str]) {
+    let mut git = Command::new("git");
+    git.args([
+        "-c",
+        "user.name=test",
+        "-c",
+        "user.email=test@example.org",
+        "-c",
+        "commit.gpgsign=false",
+    ]);
+    let ended = git
+        .args(words)
+        .current_dir(repository)
+        .output()
+        .expect("there is git");
+    assert!(ended.status.success(), "{ended:?}");
+}
+
+fn commit(repository: &Path, subject: &str, file: &str, text: &str) {
+    std::fs::write(repository.join(file), text).expect("written");
+    git(repository, &["add", file]);
+    git(repository, &["commit", "--message", subject]);
+}
+
+fn program(instructions: u32) -> String {
+    let counted = json!({"schema_version": 1, "instructions_per_command": instructions, "commands": 1, "commit": "", "built_with": ""});
+    format!(
+        "fn main() {{ println!(\"{{}}\", {:?}); }}",
+        counted.to_string()
+    )
+}
+
+#[test]
+fn the_commit_that_costs_three_percent_is_named() {
+    let folder = directory();
+    let repository = folder.path();
+    std::fs::create_dir_all(repository.join("engine/src")).expect("made");
+    git(repository, &["init"]);
+    commit(repository, "manifest", "Cargo.toml", MANIFEST);
+    commit(repository, "lock", "Cargo.lock", LOCK);
+    let source = "engine/src/main.rs";
+    for (subject, file, text) in [
+        ("first", source, program(2_000)),
+        ("the same", source, program(2_001)),
+        ("broken", source, "fn main(".to_owned()),
+        ("slower", source, program(2_060)),
+        ("words", "README.md", "nothing to measure".to_owned()),
+        ("last", source, program(2_061)),
+    ] {
+        commit(repository, subject, file, &text);
+    }
+    let trend = || {
+        let flags = [
+            "trend",
+            "--commits",
+            "5",
+            "--repeat",
+            "0",
+            "--json",
+            "--fail-on-regression",
+        ];
+        synod()
+            .args(flags)
+            .current_dir(repository)
+            .output()
+            .expect("it starts")
+    };
+    let ended = trend();
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(ended.status.code(), Some(1), "{said}");
+    let found: Value = serde_json::from_slice(&ended.stdout).expect(&said);
+    let commits = found["commits"].as_array().expect("commits");
+    let subjects: Vec<&Value> = commits.iter().map(|commit| &commit["subject"]).collect();
+    assert_eq!(subjects, ["first", "the same", "slower", "last"]);
+    let slower = commits[2]["commit"].as_str().expect("a name");
+    assert!(
+        said.contains(&format!("+3.0 % from {slower} on, which is worse")),
+        "{said}"
+    );
+    assert!(found["notes"].to_string().contains("does not compile"));
+    let again = String::from_utf8(trend().stderr).expect("text");
+    assert_eq!(
+        again.matches("building ").count(),
+        1,
+        "only the broken one: {again}"
+    );
+}

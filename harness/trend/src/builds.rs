@@ -1,0 +1,134 @@
+//! The program of each commit, built in a checkout of its own and kept.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context;
+use synod_process::child::{self, Stderr};
+use synod_process::failure::usage;
+use synod_process::output::make_folder;
+use synod_process::progress::Progress;
+use synod_records::trend::Commit;
+
+/// What a replica is made of, from the top of the repository.
+const PRODUCT: [&str; 6] = [
+    ":/engine/src",
+    ":/storage/src",
+    ":/transport/src",
+    ":/harness/node/src",
+    ":/Cargo.toml",
+    ":/Cargo.lock",
+];
+
+pub struct Builds {
+    folder: PathBuf,
+}
+
+pub struct Built {
+    pub commit: Commit,
+    pub program: PathBuf,
+}
+
+/// The oldest first.
+pub fn last_commits(until: &str, count: u32) -> anyhow::Result<Vec<Commit>> {
+    let count = format!("--max-count={count}");
+    let flags = ["log", "--first-parent", "--abbrev=12", "--format=%h %s"];
+    let words = [
+        &flags[..],
+        &[&count, "--end-of-options", until, "--"],
+        &PRODUCT,
+    ];
+    let listed = git(Path::new("."), &words.concat()).map_err(|error| {
+        usage(format!(
+            "{error}; run this in a clone of Synod that has {until}"
+        ))
+    })?;
+    let commits = listed.lines().rev().filter_map(|line| {
+        let (commit, subject) = line.split_once(' ')?;
+        Some(Commit {
+            commit: commit.to_owned(),
+            subject: subject.to_owned(),
+        })
+    });
+    Ok(commits.collect())
+}
+
+impl Builds {
+    pub fn open(folder: &Path) -> anyhow::Result<Builds> {
+        let folder = make_folder(folder).map_err(|error| usage(format!("--builds: {error}")))?;
+        Ok(Builds { folder })
+    }
+
+    /// A commit that does not compile is noted and left out.
+    pub fn make(
+        &self,
+        commits: Vec<Commit>,
+        notes: &mut Vec<String>,
+        progress: &Progress,
+    ) -> anyhow::Result<Vec<Built>> {
+        let (count, mut built) = (commits.len(), Vec::new());
+        for (commit, number) in commits.into_iter().zip(1..) {
+            let name = &commit.commit;
+            let program = self.folder.join(format!("synod-{name}"));
+            if !program.exists() {
+                progress.step(&format!(
+                    "building {number} of {count}: {name} {}",
+                    commit.subject
+                ));
+                if !self.build(name, &program)? {
+                    notes.push(format!("{name} does not compile and is left out."));
+                    continue;
+                }
+            }
+            built.push(Built { commit, program });
+        }
+        Ok(built)
+    }
+
+    /// All commits share one checkout, so that cargo compiles only what differs.
+    fn build(&self, commit: &str, program: &Path) -> anyhow::Result<bool> {
+        let checkout = self.folder.join("checkout");
+        if !checkout.exists() {
+            let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
+            let clone = [
+                "clone",
+                "--shared",
+                "--no-checkout",
+                top.trim_end(),
+                "checkout",
+            ];
+            git(&self.folder, &clone)?;
+        }
+        // Without the flag, git would take the repository above a folder that is none.
+        git(
+            &checkout,
+            &["--git-dir=.git", "checkout", "--detach", commit],
+        )?;
+        let target = self.folder.join("target");
+        let mut cargo = Command::new("cargo");
+        cargo.args([
+            "build",
+            "--release",
+            "--locked",
+            "--bin",
+            "synod",
+            "--target-dir",
+        ]);
+        cargo.arg(&target).current_dir(&checkout);
+        if !child::output(&mut cargo, Stderr::Shown)?.status.success() {
+            return Ok(false);
+        }
+        let partial = program.with_extension("partial");
+        std::fs::copy(target.join("release/synod"), &partial)
+            .and_then(|_| std::fs::rename(&partial, program))
+            .with_context(|| format!("{}: cannot be written", program.display()))?;
+        Ok(true)
+    }
+}
+
+fn git(directory: &Path, words: &[&str]) -> anyhow::Result<String> {
+    let mut git = Command::new("git");
+    let ended = child::output(git.args(words).current_dir(directory), Stderr::Kept)?;
+    anyhow::ensure!(ended.status.success(), "git: {}", child::complaint(&ended));
+    Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
+}
