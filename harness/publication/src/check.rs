@@ -1,0 +1,283 @@
+//! `synod publish check`: the rules of admission, as `results/README.md` has them in words.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use synod_analysis::collection::{Collection, Source};
+use synod_process::environment::Environment;
+use synod_process::failure::{describe, usage};
+use synod_process::output::say;
+use synod_process::progress::counted;
+use synod_process::toml_file;
+use synod_records::comparison::{Comparison, SCHEMA_VERSION};
+use synod_records::machine_use::Spoiler;
+use synod_records::run_folder::RunFolder;
+use synod_records::{file, names};
+
+use crate::contents::{self, Contents};
+use crate::kept::{files_below, kept_below};
+use crate::privacy::{first_private, own_names};
+use crate::published::Published;
+
+const REPEATS_MIN: usize = 3;
+const FILE_BYTES_MAX: usize = 400_000;
+
+/// Whether the command line of this program accepts these words, or why not.
+pub type CommandCheck = fn(&[String]) -> Result<(), String>;
+
+/// What was looked at, and what is wrong with it.
+#[derive(Debug, Default, Serialize)]
+pub struct Findings {
+    pub results: usize,
+    pub runs: usize,
+    /// Of the builds that measured.
+    pub commits: BTreeSet<String>,
+    /// Each names a file or folder, and the rule.
+    pub broken: Vec<String>,
+}
+
+pub fn run(folder: &Path, json: bool, can_run: CommandCheck) -> anyhow::Result<()> {
+    let findings = check(folder, can_run, &own_names())?;
+    let (results, runs) = (findings.results as u64, findings.runs as u64);
+    let seen = format!(
+        "{} with {}",
+        counted(results, "result"),
+        counted(runs, "run")
+    );
+    match (json, findings.broken.is_empty()) {
+        (true, _) => say!("{}", serde_json::to_string_pretty(&findings)?)?,
+        (false, true) => {
+            let commits = Vec::from_iter(findings.commits.iter().cloned()).join(", ");
+            say!("admitted: {seen}, of commit {commits}")?;
+        }
+        (false, false) => say!("{}", findings.broken.join("\n"))?,
+    }
+    let broken = counted(findings.broken.len() as u64, "finding");
+    anyhow::ensure!(
+        findings.broken.is_empty(),
+        "not admitted: {broken} in {seen}; the rules are in results/README.md"
+    );
+    Ok(())
+}
+
+/// `names` must stand in no file.
+pub fn check(folder: &Path, can_run: CommandCheck, names: &[String]) -> anyhow::Result<Findings> {
+    let mut findings = Findings::default();
+    for result in findings.results_in(folder)? {
+        findings.results += 1;
+        findings.look_at_files(&result, names)?;
+        match Published::read(&result) {
+            Ok(published) => findings.look_at(&result, &published, can_run),
+            Err(error) => findings.broken.push(describe(&error)),
+        }
+    }
+    if findings.commits.len() > 1 {
+        let commits = Vec::from_iter(findings.commits.iter().cloned()).join(", ");
+        findings.note(folder, format!("measured by several builds: {commits}"));
+    }
+    Ok(findings)
+}
+
+impl Findings {
+    fn note(&mut self, path: &Path, what: impl std::fmt::Display) {
+        self.broken.push(format!("{}: {what}", path.display()));
+    }
+
+    /// The folder itself, or those in it. They have to be the ones that its contents list, if it has any.
+    fn results_in(&mut self, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        if Published::is_in(folder) {
+            return Ok(vec![folder.to_owned()]);
+        }
+        let files = files_below(folder)?;
+        let nested = files.iter().filter(|file| file.components().count() > 1);
+        let found: BTreeSet<String> = nested
+            .filter_map(|file| Some(file.iter().next()?.to_string_lossy().into_owned()))
+            .collect();
+        if folder.join(contents::FILE).exists() {
+            let contents = Contents::read(folder)?;
+            for name in found.iter().filter(|name| !contents.has(name)) {
+                self.note(&folder.join(name), "is not listed in contents.toml");
+            }
+            for listed in contents
+                .results
+                .iter()
+                .filter(|it| !found.contains(&it.name))
+            {
+                self.note(
+                    &folder.join(&listed.name),
+                    "is listed in contents.toml, and not there",
+                );
+            }
+        } else if found.is_empty() {
+            return Err(usage(format!(
+                "{}: there is no result in it",
+                folder.display()
+            )));
+        }
+        Ok(found.iter().map(|name| folder.join(name)).collect())
+    }
+
+    fn look_at_files(&mut self, folder: &Path, names: &[String]) -> anyhow::Result<()> {
+        let kept = kept_below(folder)?;
+        let others = files_below(folder)?
+            .into_iter()
+            .filter(|file| !kept.contains(file));
+        if let [first, more @ ..] = &others.collect::<Vec<_>>()[..] {
+            let more = counted(more.len() as u64, "other file");
+            self.note(
+                &folder.join(first),
+                format!("is no data of a result, and neither are {more}"),
+            );
+        }
+        for path in kept.iter().map(|file| folder.join(file)) {
+            let bytes = file::read(&path)?.unwrap_or_default();
+            if bytes.len() > FILE_BYTES_MAX {
+                self.note(&path, format!("has more than {FILE_BYTES_MAX} bytes"));
+            }
+            if let Some(word) = first_private(&String::from_utf8_lossy(&bytes), names) {
+                self.note(
+                    &path,
+                    format!("`{word}` is a path or a name of the machine"),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn look_at(&mut self, folder: &Path, published: &Published, can_run: CommandCheck) {
+        self.look_at_build(folder, published.machine());
+        let command = published.command_line();
+        let runs_as_it_stands = match shlex::split(command) {
+            Some(words) if words.first().is_some_and(|first| first == "synod") => can_run(&words),
+            Some(_) | None => Err("it is not one command of `synod`".to_owned()),
+        };
+        if let Err(why) = runs_as_it_stands {
+            self.note(
+                folder,
+                format!("`{command}` does not run in an empty clone: {why}"),
+            );
+        }
+        let problems = match published {
+            Published::Runs(collection) => {
+                published
+                    .runs()
+                    .iter()
+                    .for_each(|run| self.look_at_run(run));
+                repeats(collection).unwrap_or_else(|error| vec![describe(&error)])
+            }
+            Published::Chaos(chaos) => chaos.problems.clone(),
+            Published::Calibration(calibration) => calibration.problems.clone(),
+            Published::Trend(_) => Vec::new(),
+        };
+        problems
+            .iter()
+            .for_each(|problem| self.note(folder, problem));
+    }
+
+    fn look_at_build(&mut self, folder: &Path, machine: &Environment) {
+        // One finding for each build is enough.
+        if !self.commits.insert(machine.commit.clone()) {
+            return;
+        }
+        let is_commit = machine
+            .commit
+            .chars()
+            .all(|digit| digit.is_ascii_hexdigit());
+        if !is_commit || machine.build_profile != "release" {
+            let (commit, profile) = (&machine.commit, &machine.build_profile);
+            self.note(folder, format!("measured by a {profile} build of {commit}, and no release build of a clean commit"));
+        }
+    }
+
+    /// A run that could not hold its rate is a finding about the system, and stays in with its flag.
+    fn look_at_run(&mut self, run: &RunFolder) {
+        let (result, path) = (&run.result, &run.path);
+        self.runs += 1;
+        self.look_at_build(path, &result.machine);
+        for name in [
+            names::CONFIGURATION,
+            names::ENVIRONMENT,
+            names::LATENCIES,
+            names::TIMELINE,
+        ] {
+            if !path.join(name).is_file() {
+                self.note(path, format!("has no {name}"));
+            }
+        }
+        let wrong =
+            result.lost + result.at_risk + result.duplicated + result.disordered + result.diverged;
+        if wrong > 0 || result.verification.is_none() || result.incomplete.is_some() {
+            self.note(
+                path,
+                "was not checked to its end, or commands were lost, repeated or reordered",
+            );
+        }
+        // Nobody watches or calibrates other machines from here.
+        if !result.hosts.is_empty() {
+            return;
+        }
+        if result.machine.calibration.is_none() {
+            self.note(
+                path,
+                "was measured without a calibration: run `synod calibrate` before",
+            );
+        }
+        let Some(used) = result.machine_use else {
+            return self.note(path, "does not say what else ran on the machine");
+        };
+        // Nobody who rents a machine can keep its hypervisor away. Such a run has a flag.
+        for (spoiler, cores) in used.spoilers().filter(|(it, _)| *it != Spoiler::Hypervisor) {
+            let name = spoiler.name();
+            self.note(
+                path,
+                format!("{name} took {cores:.2} cores: remove the run, and measure again"),
+            );
+        }
+    }
+}
+
+/// All repeats are there, and what is written about them follows from them.
+fn repeats(collection: &Collection) -> anyhow::Result<Vec<String>> {
+    if collection.source == Source::Run {
+        return Ok(Vec::new());
+    }
+    let folder = &collection.directory;
+    let matrix: toml::Table = toml_file::read(&folder.join(names::MATRIX))?;
+    let asked = matrix.get("repeat").and_then(toml::Value::as_integer);
+    let written: Option<Comparison> =
+        file::read_versioned(&folder.join(names::COMPARISON), SCHEMA_VERSION)?;
+    let written = written.map_or_else(Vec::new, |written| written.cells);
+    let mut problems = collection.notes.clone();
+    let skipped = collection.comparison.skipped.iter();
+    problems.extend(skipped.map(|it| format!("{} did not take part: {}", it.system, it.why)));
+    for (loaded, written) in collection.cells.iter().zip(&written) {
+        let (cell, count) = (&loaded.cell, loaded.runs.len());
+        let name = format!("{}, {}", cell.series(), cell.load.label());
+        if count < REPEATS_MIN || asked != Some(count as i64) {
+            let runs = counted(count as u64, "run");
+            problems.push(format!("{name}: has {runs}; all that its matrix asks for are needed, and {REPEATS_MIN} at least"));
+        }
+        let medians =
+            [cell.summary, written.summary].map(|it| [it.throughput_per_s, it.p50_us, it.p99_us]);
+        if medians[0] != medians[1] {
+            problems.push(format!(
+                "{name}: its figures in {} are not those of its runs",
+                names::COMPARISON
+            ));
+        }
+    }
+    let listed: usize = collection
+        .cells
+        .iter()
+        .map(|loaded| loaded.cell.runs.len())
+        .sum();
+    let files = kept_below(folder)?;
+    let begun = files
+        .iter()
+        .filter(|file| file.ends_with(names::CONFIGURATION));
+    if begun.count() > listed {
+        problems.push(format!("has runs that {} leaves out", names::COMPARISON));
+    }
+    Ok(problems)
+}
