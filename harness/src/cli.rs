@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 use synod_analysis::diff::arguments::DiffArguments;
 use synod_analysis::report::arguments::ReportArguments;
+use synod_calibration::arguments::CalibrateArguments;
 use synod_cluster::agent::arguments::ProbeArguments;
 use synod_cluster::arguments::ClusterArguments;
 use synod_experiment::chaos::arguments::ChaosArguments;
@@ -17,7 +18,9 @@ use synod_network::presets::LOOPBACK;
 use synod_process::log::Format;
 use synod_process::numbers::{count, seconds};
 use synod_profile::arguments::{ProfileArguments, ReplayLoopArguments};
+use synod_publication::arguments::PublishArguments;
 use synod_transport::{Holder, Life};
+use synod_trend::arguments::TrendArguments;
 
 use crate::admin::arguments::AdminArguments;
 use crate::client::arguments::ClientArguments;
@@ -52,6 +55,8 @@ pub enum Command {
     Load(Box<LoadArguments>),
     /// Load a cluster while its processes, disks and links fail, and check that clients noticed nothing but delays
     Chaos(Box<ChaosArguments>),
+    /// Find out what this machine and this instrument can show: known answers, scatter, the limits of disk and load
+    Calibrate(CalibrateArguments),
     /// Run one replica in the foreground until SIGTERM
     Replica(ReplicaArguments),
     /// Make the certificates of a cluster: its authority, one per replica, one for clients
@@ -74,6 +79,10 @@ pub enum Command {
     Report(ReportArguments),
     /// Show what changed from one result to another, by how much, and how certain that is
     Diff(DiffArguments),
+    /// Measure the last commits, and find those at which a figure changed
+    Trend(TrendArguments),
+    /// Measure the published results anew, check them against the rules of admission, and make their site
+    Publish(PublishArguments),
     /// Check, start, break and stop a cluster on several machines, named in an inventory
     Cluster(ClusterArguments),
     /// List the networks that experiments can run on, and measure whether one does what it says
@@ -94,6 +103,15 @@ pub enum Command {
     Probe(ProbeArguments),
 }
 
+/// Whether these words are a command, or the first line of why not.
+pub fn accepts(words: &[String]) -> Result<(), String> {
+    Cli::try_parse_from(words).map(drop).map_err(|error| {
+        let text = error.to_string();
+        let first = text.lines().next().unwrap_or_default();
+        first.trim_start_matches("error: ").to_owned()
+    })
+}
+
 impl Command {
     /// How the log of this process is written.
     pub fn log_format(&self) -> Format {
@@ -111,6 +129,7 @@ impl Command {
             Command::Profile(arguments) => arguments.run.experiment().needs_hosts(),
             Command::Compare(arguments) => compare::needs_hosts(arguments),
             Command::Sweep(arguments) => sweep::needs_hosts(arguments),
+            Command::Calibrate(arguments) => arguments.needs_hosts(),
             Command::Chaos(arguments) => chaos::needs_hosts(arguments),
             Command::Network(NetworkArguments {
                 command: NetworkCommand::Check(arguments),
