@@ -15,6 +15,7 @@ a run failed.
 
 import argparse
 import json
+import os
 import pathlib
 import statistics
 import subprocess
@@ -23,6 +24,7 @@ import sys
 SYNOD = ("synod", "quic")
 TCP = ("raft-rs", "tcp")
 TLS = ("raft-rs", "tls")
+ETCD = ("etcd", None)
 # The key-value store, whose values have 100 bytes.
 STORE = ["--state-machine", "kv", "--payload", 100]
 # A run that takes so much longer than its load has failed.
@@ -36,12 +38,14 @@ class Runs:
         self.arguments = arguments
         self.failures = []
         self.last = None
+        # What every command is started by, if by anything.
+        self.prefix = []
 
     def call(self, command, seconds):
         """What a command of synod prints as JSON."""
         data = self.arguments.data or self.arguments.out / "data"
         command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
-        command = [self.arguments.synod, *map(str, command)]
+        command = [*self.prefix, self.arguments.synod, *map(str, command)]
         print("  ", " ".join(command[1:]), file=sys.stderr, flush=True)
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=seconds + SPARE_S)
         try:
@@ -51,8 +55,8 @@ class Runs:
 
     def run(self, flags, subject=SYNOD, seconds=5, warmup=2):
         system, transport = subject
-        command = ["run", "--system", system, "--transport", transport, "--warmup", warmup, *flags]
-        if self.arguments.programs and system != "synod":
+        command = ["run", "--system", system, *(["--transport", transport] if transport else []), "--warmup", warmup, *flags]
+        if self.arguments.programs and subject != SYNOD:
             command += ["--programs", self.arguments.programs]
         result = self.call(command, seconds)
         self.failures += result["problems"]
@@ -305,6 +309,62 @@ def replaced(runs):
     }
 
 
+def without_quic(runs):
+    """What a link that costs no more than plaintext TCP would give: Synod's engine over the TCP of the baselines."""
+    figures = {}
+    for outstanding in (64, 1024, 16384):
+        synod, tcp = runs.several(["--outstanding", outstanding], (("synod", "tcp"), TCP), seconds=3, warmup=1)
+        figures[f"{outstanding:,} outstanding: commands/s / TCP"] = {"value": round(median(synod, throughput) / median(tcp, throughput), 3)}
+    return figures
+
+
+def own_connections(clients, outstanding):
+    return ["--clients", clients, "--connections", clients, "--outstanding", outstanding]
+
+
+def many_clients(runs):
+    """Each client has its own connections, as if it were a process of its own."""
+    times = {"seconds": 3, "warmup": 1}
+    synod, etcd = runs.several(own_connections(256, 256), (SYNOD, ETCD), **times)
+    (fewer,) = runs.several(own_connections(64, 256), **times)
+    (more,) = runs.several(own_connections(1024, 1024), **times)
+    return {
+        "256 x 1: commands/s": at_least(60_000, median(synod, throughput)),
+        "256 x 1: commands/s / etcd": at_least(8, median(synod, throughput) / median(etcd, throughput)),
+        "256 x 1: replica CPU per command, us": at_most(15, median(synod, cpu)),
+        "256 x 1: client CPU per command, us": at_most(12, median(synod, lambda result: result["client_cpu_us_per_command"])),
+        "64 x 4: commands/s": at_least(110_000, median(fewer, throughput)),
+        "1,024 x 1: commands/s": at_least(60_000, median(more, throughput)),
+    }
+
+
+def greedy(runs):
+    """One client with 4,096 commands in flight, beside 255 that have one each."""
+    tails = {0: [], 4096: []}
+    for _ in range(runs.arguments.repeat):
+        for commands, found in tails.items():
+            beside = ["--greedy", commands] if commands else []
+            found.append(runs.run([*own_connections(255, 255), *beside], seconds=3, warmup=1))
+    return {"p99 of the others / alone": at_most(1.5, median(tails[4096], p99) / median(tails[0], p99))}
+
+
+def returns(runs):
+    """The time until throughput and p99 are back at 90 %. A run in which they never were counts with its whole length."""
+
+    def seconds(clients, fault, away):
+        (results,) = runs.several([*own_connections(clients, 8192), "--fault", fault], seconds=10, warmup=1)
+        return median(results, lambda result: result["faults"][0].get("recovered_after_ms", 10_000)) / 1000 - away
+
+    figures = {
+        "kill leader, 256 clients, s": at_most(0.5, seconds(256, "kill leader at 2s", 0)),
+        "kill all, 256 clients, s": at_most(1.5, seconds(256, "kill all at 2s for 1s", 1)),
+        "kill all, 1,000 clients, s": at_most(3, seconds(1000, "kill all at 2s for 1s", 1)),
+    }
+    runs.prefix = ["taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
+    figures["kill all, 256 clients, one core, s"] = at_most(3, seconds(256, "kill all at 2s for 1s", 1))
+    return figures
+
+
 # Name, what it is, minutes, and how it is measured.
 ROWS = [
     ("ethernet-128", "ethernet (MTU 1500), 128 B, 1,024 outstanding", 3, against_rafts("ethernet", 128, (1.1, 1.3))),
@@ -312,6 +372,7 @@ ROWS = [
     ("loopback-64", "loopback, 128 B, 64 outstanding", 2, loopback(64, 1.4, 3.5)),
     ("loopback-1024", "loopback, 128 B, 1,024 outstanding", 2, loopback(1024, 1.35, 0.75)),
     ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 2, loopback(16384, 1.25, 0.5)),
+    ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
     ("slots", "loopback, what a slot costs", 3, slots),
@@ -324,6 +385,9 @@ ROWS = [
     ("reads", "loopback, reads without the log", 6, reads),
     ("reads-kill", "loopback, reads after SIGKILL of the leader, with leases", 1, reads_after_kill),
     ("replaced", "loopback, all replicas are replaced at half the peak", 5, replaced),
+    ("clients", "loopback, clients with their own connections", 3, many_clients),
+    ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
+    ("returns", "loopback, hundreds of clients come back at once", 6, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
