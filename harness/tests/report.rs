@@ -21,6 +21,13 @@ fn published(name: &str) -> PathBuf {
         .join(name)
 }
 
+/// A result of an earlier release.
+fn stored(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/results")
+        .join(name)
+}
+
 fn succeeded(finished: Finished) -> String {
     assert_eq!(finished.code, Some(0), "{}", finished.stderr);
     finished.stdout
@@ -167,11 +174,9 @@ fn the_report_of_a_sweep_has_curves_over_the_cluster_size() {
 fn the_readme_shows_what_the_report_draws() {
     let directory = directory();
     let page = directory.path().join("report.html");
-    let compared = published("libraries");
+    let compared = published("headline");
     succeeded(run(&["report", text(&compared), "--out", text(&page)]));
-    let drawn = directory
-        .path()
-        .join("plots/throughput-1-024-outstanding.svg");
+    let drawn = directory.path().join("plots/throughput.svg");
     let drawn = std::fs::read_to_string(drawn).expect("drawn");
     let shown = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/comparison.svg");
     if std::env::var_os("SYNOD_WRITE").is_some() {
@@ -185,16 +190,11 @@ fn the_readme_shows_what_the_report_draws() {
 }
 
 #[test]
-fn reports_of_published_runs() {
+fn reports_of_runs_of_earlier_releases() {
     let directory = directory();
     let page_of = |name: &str| {
         let page = directory.path().join(name).join("report.html");
-        succeeded(run(&[
-            "report",
-            text(&published(name)),
-            "--out",
-            text(&page),
-        ]));
+        succeeded(run(&["report", text(&stored(name)), "--out", text(&page)]));
         let page = std::fs::read_to_string(page).expect("written");
         check_markup(name, &page);
         page
@@ -335,7 +335,7 @@ fn a_failed_run_is_a_regression_and_a_copy_is_no_repeat() {
 
 #[test]
 fn diff_of_single_runs_and_of_strangers() {
-    let (peak, kill) = (published("peak"), published("kill"));
+    let (peak, kill) = (stored("peak"), stored("kill"));
     let same = succeeded(run(&["diff", text(&peak), text(&peak)]));
     assert!(
         same.contains("can't tell: a single run does not tell how much runs scatter"),
@@ -411,7 +411,7 @@ fn what_is_no_result_is_named_and_nothing_is_written() {
         &run(&["diff", text(&folder), text(&folder)]),
         &["comparison.json"],
     );
-    let (good, here) = (published("peak"), text(&folder));
+    let (good, here) = (stored("peak"), text(&folder));
     refused(
         &run(&["report", text(&good), "--out", here]),
         &["--out", "is a folder"],

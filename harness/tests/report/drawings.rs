@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use super::{check_markup, plots, published, succeeded, text};
+use super::{check_markup, plots, stored, succeeded, text};
 use crate::common::{directory, run};
 
-/// A copy of a published run whose `result.json` and `timeline.csv` are changed.
+/// A copy of a stored run whose `result.json` and `timeline.csv` are changed.
 fn changed(
     name: &str,
     folder: &Path,
@@ -13,7 +13,7 @@ fn changed(
     timeline: impl Fn(usize, u64) -> u64,
 ) {
     std::fs::create_dir(folder).expect("made");
-    let from = published(name);
+    let from = stored(name);
     let read = |file: &str| std::fs::read_to_string(from.join(file)).expect("text");
     let mut json: serde_json::Value = serde_json::from_str(&read("result.json")).expect("JSON");
     result(&mut json);
@@ -181,14 +181,9 @@ fn a_surge_is_drawn_to_its_top_and_named() {
 #[test]
 fn latencies_are_not_drawn_over_a_gap() {
     let directory = directory();
-    let name = "leader-killed/runs/synod-quic-n3-128B-r5000-1";
+    let name = "open-kill";
     let page = directory.path().join("report.html");
-    succeeded(run(&[
-        "report",
-        text(&published(name)),
-        "--out",
-        text(&page),
-    ]));
+    succeeded(run(&["report", text(&stored(name)), "--out", text(&page)]));
     // One line before and one after its fault, and the sample of the legend.
     assert_eq!(lines(&over_time(directory.path()), P50).len(), 3);
 }
@@ -199,7 +194,7 @@ fn ten_minutes_are_a_small_page() {
     let page = directory.path().join("report.html");
     succeeded(run(&[
         "report",
-        text(&published("long-600")),
+        text(&stored("long-600")),
         "--out",
         text(&page),
     ]));

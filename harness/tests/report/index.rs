@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::made_up::{self, Noise, Run};
-use super::{check_markup, published, succeeded, text};
+use super::{check_markup, stored, succeeded, text};
 use crate::common::{directory, run};
 
 fn read(path: &Path) -> String {
@@ -31,8 +31,8 @@ fn an_index_leads_to_every_result_and_makes_the_pages_that_are_missing() {
     std::fs::write(&result, changed).expect("written");
     let chaos = results.join("chaos");
     std::fs::create_dir(&chaos).expect("made");
-    let stored = published("chaos").join("result.json");
-    std::fs::copy(stored, chaos.join("result.json")).expect("copied");
+    let earlier = stored("chaos").join("result.json");
+    std::fs::copy(earlier, chaos.join("result.json")).expect("copied");
     let said = succeeded(run(&["report", text(results)]));
     assert!(said.contains("index.html (4 results)"), "{said}");
     assert!(said.contains("report.html"), "{said}");
