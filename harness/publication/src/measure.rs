@@ -7,6 +7,7 @@ use synod_process::environment::Build;
 use synod_process::failure::{EXIT_USAGE, usage};
 use synod_process::interrupt;
 use synod_process::progress::Progress;
+use synod_records::calibration::Calibration;
 
 use crate::arguments::MeasureArguments;
 use crate::check::{self, CommandCheck};
@@ -43,6 +44,7 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
         ));
         let measured = Path::new(&out).join(name);
         measure(words, &measured)?;
+        expect_trust(&measured)?;
         kept::copy(&measured, &arguments.folder.join(name))?;
     }
     check::run(&arguments.folder, false, can_run)
@@ -66,6 +68,18 @@ fn measure(words: &[String], folder: &Path) -> anyhow::Result<()> {
         ended.status.code() != Some(EXIT_USAGE.into()) && Published::is_in(folder),
         "{}: there is no result, and the line above says why; the same command goes on from here",
         folder.display()
+    );
+    Ok(())
+}
+
+/// Nothing that follows a failed calibration would be admitted, so the hour is not spent.
+fn expect_trust(folder: &Path) -> anyhow::Result<()> {
+    let problems = Calibration::read(folder)?.map_or_else(Vec::new, |found| found.problems);
+    anyhow::ensure!(
+        problems.is_empty(),
+        "{}: {}; remove this folder, and begin again when the machine is quiet",
+        folder.display(),
+        problems.join("; ")
     );
     Ok(())
 }
