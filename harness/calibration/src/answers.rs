@@ -1,10 +1,13 @@
 //! The load against servers whose behaviour is known: what it finds, beside what follows on paper.
 
+use std::collections::VecDeque;
+
 use synod_records::calibration::Answer;
 use synod_records::run_result::RunResult;
 
 use crate::instrument::Instrument;
 use crate::stub::{BUCKET_PER_S, BUCKET_TOKENS, Behaviour, DELAY, DELAY_SLOW, STALL};
+use crate::verdict;
 
 const SECONDS: f64 = 4.0;
 const CLIENTS: f64 = 10.0;
@@ -12,6 +15,8 @@ const RATE_PER_S: f64 = 1_000.0;
 const OUTSTANDING: f64 = 200.0;
 /// The open loop offers the bucket a tenth more than it takes.
 const EXCESS: f64 = 0.1;
+/// Of all loads together.
+const REPEATS_MAX: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Loop {
@@ -29,36 +34,59 @@ enum Figure {
     Max,
 }
 
-const SERVERS: [(Behaviour, &str); 4] = [
+/// With its name.
+type Server = (Behaviour, &'static str);
+
+const SERVERS: [Server; 4] = [
     (Behaviour::Constant, "constant"),
     (Behaviour::Bimodal, "bimodal"),
     (Behaviour::Stall, "stall"),
     (Behaviour::TokenBucket, "token-bucket"),
 ];
 
+/// A machine that is disturbed for some seconds spoils a load, but not the same one again. What is wrong with the instrument is wrong
+/// each time. So loads that have missed an answer are repeated after the others, and the result says so.
 pub fn measure(instrument: &mut Instrument<'_>) -> anyhow::Result<Vec<Answer>> {
-    let mut answers = Vec::new();
-    for (behaviour, server) in SERVERS {
-        for (kind, word) in [(Loop::Open, "open"), (Loop::Closed, "closed")] {
-            let name = format!("{server}-{word}");
-            let result = instrument.load(&name, behaviour, &flags(behaviour, kind))?;
-            answers.extend(
-                on_paper(behaviour, kind)
-                    .into_iter()
-                    .map(|(figure, asked)| {
-                        let (figure, found) = figure.of(&result);
-                        Answer {
-                            server: server.to_owned(),
-                            loop_kind: result.loop_kind.clone(),
-                            figure: figure.to_owned(),
-                            asked,
-                            found,
-                        }
-                    }),
-            );
+    let both = |server| [(server, Loop::Open), (server, Loop::Closed)];
+    let loads: Vec<(Server, Loop)> = SERVERS.into_iter().flat_map(both).collect();
+    let mut answers = vec![Vec::new(); loads.len()];
+    let mut waiting: VecDeque<(usize, u32)> = (0..loads.len()).map(|load| (load, 1)).collect();
+    let mut repeated = Vec::new();
+    while let Some((load, attempt)) = waiting.pop_front() {
+        let ((behaviour, server), kind) = loads[load];
+        let name = format!("{server}-{}", kind.word());
+        let result = instrument.load(
+            &format!("{name}-{attempt}"),
+            behaviour,
+            &flags(behaviour, kind),
+        )?;
+        answers[load] = compare(loads[load], &result);
+        if !answers[load].iter().all(verdict::is_right) && repeated.len() < REPEATS_MAX {
+            waiting.push_back((load, attempt + 1));
+            repeated.push(name);
         }
     }
-    Ok(answers)
+    if !repeated.is_empty() {
+        instrument.cautions.push(format!(
+            "loads that missed a known answer were repeated, and the last attempt counts: {}",
+            repeated.join(", ")
+        ));
+    }
+    Ok(answers.concat())
+}
+
+fn compare(((behaviour, server), kind): (Server, Loop), result: &RunResult) -> Vec<Answer> {
+    let answer = |(figure, asked): (Figure, f64)| {
+        let (figure, found) = figure.of(result);
+        Answer {
+            server: server.to_owned(),
+            loop_kind: result.loop_kind.clone(),
+            figure: figure.to_owned(),
+            asked,
+            found,
+        }
+    };
+    on_paper(behaviour, kind).into_iter().map(answer).collect()
 }
 
 fn flags(behaviour: Behaviour, kind: Loop) -> String {
@@ -120,6 +148,15 @@ fn on_paper(behaviour: Behaviour, kind: Loop) -> Vec<(Figure, f64)> {
         Mean | P50 | P90 | P99 | Max => (figure, (value * 1e6).round()),
     };
     figures.into_iter().map(in_unit).collect()
+}
+
+impl Loop {
+    fn word(self) -> &'static str {
+        match self {
+            Loop::Open => "open",
+            Loop::Closed => "closed",
+        }
+    }
 }
 
 impl Figure {

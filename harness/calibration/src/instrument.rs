@@ -27,6 +27,8 @@ pub struct Instrument<'a> {
     progress: &'a Progress,
     /// What the loads and runs have said about themselves.
     pub problems: Vec<String>,
+    /// What a reader should know about how they were made.
+    pub cautions: Vec<String>,
 }
 
 impl<'a> Instrument<'a> {
@@ -43,6 +45,7 @@ impl<'a> Instrument<'a> {
             plant,
             progress,
             problems: Vec::new(),
+            cautions: Vec::new(),
         }
     }
 

@@ -96,7 +96,7 @@ fn measure(
     }
     found.unix_time_s = utc::unix_seconds_now();
     found.problems = [verdict::problems(&found), instrument.problems].concat();
-    found.cautions = verdict::cautions(&found);
+    found.cautions = [verdict::cautions(&found), instrument.cautions].concat();
     Ok(found)
 }
 
