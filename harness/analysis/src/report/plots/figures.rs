@@ -21,16 +21,19 @@ pub const FIGURES: [Figure; 5] = [
 pub fn plots(view: &View<'_>, figures: &[Figure]) -> Vec<Plot> {
     let mut plots = Vec::new();
     for (conditions, load, entries) in view.by_load() {
-        // A single bar says no more than its number, and several cluster sizes are drawn as curves.
-        let replicas = entries[0].loaded.cell.replicas;
-        let one_size = entries
-            .iter()
-            .all(|entry| entry.loaded.cell.replicas == replicas);
-        if entries.len() < 2 || !one_size {
+        // A single bar says no more than its number, and several sizes of one system are drawn as curves. Redis, which is always one
+        // server, stands beside the clusters.
+        let cells = || entries.iter().map(|entry| &entry.loaded.cell);
+        let has_sizes = cells().any(|one| {
+            cells().any(|other| one.system == other.system && one.replicas != other.replicas)
+        });
+        if entries.len() < 2 || has_sizes {
             continue;
         }
+        let first = entries[0].loaded.cell.replicas;
+        let replicas = cells().all(|cell| cell.replicas == first).then_some(first);
         for &figure in figures {
-            let place = view.place(&conditions, Some(replicas), Some(load));
+            let place = view.place(&conditions, replicas, Some(load));
             let title = view.title(figure.label(), &place);
             plots.extend(plot(title, figure, &entries));
         }
