@@ -68,9 +68,12 @@ pub fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
             let _ = path.parent().map(std::fs::remove_dir);
         }
     }
+    // The evidence of a fault names files of the run. Where the run itself was is nobody's business.
+    let place = format!("{}/", std::path::absolute(from)?.display());
     for file in files {
         let path = from.join(&file);
         let text = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+        let text = text.replace(&place, "");
         let lines = text.split_inclusive('\n').filter_map(without_places);
         write_whole(&to.join(file), &lines.collect::<String>())?;
     }
@@ -99,7 +102,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (from, to) = (folder.path().join("from"), folder.path().join("to"));
         let machine = "{\n  \"mount_point\": \"/mnt/alice\",\n  \"a\": 1\n}\n";
+        let evidence = format!("flipped in {}/data/wal", from.display());
         for (path, text) in [
+            (from.join("result.json"), &*evidence),
             (
                 from.join("runs/1/config.toml"),
                 "name = \"1\"\nout = \"/mnt/alice\"\n",
@@ -113,13 +118,19 @@ mod tests {
         }
         copy(&from, &to).unwrap();
         let files = files_below(&to).unwrap();
-        let expected = ["notes.txt", "runs/1/config.toml", "runs/1/environment.json"];
+        let expected = [
+            "notes.txt",
+            "result.json",
+            "runs/1/config.toml",
+            "runs/1/environment.json",
+        ];
         assert_eq!(files, expected.map(PathBuf::from));
         assert!(!to.join("runs/9").exists());
         let read = |file: &str| std::fs::read_to_string(to.join(file)).unwrap();
-        assert_eq!(read(expected[1]), "name = \"1\"\n");
+        assert_eq!(read(expected[1]), "flipped in data/wal");
+        assert_eq!(read(expected[2]), "name = \"1\"\n");
         assert_eq!(
-            read(expected[2]),
+            read(expected[3]),
             machine.replace("/mnt/alice", "(left out)")
         );
     }
