@@ -203,11 +203,25 @@ impl ClientLoop {
             tokio::select! {
                 result = self.client.arrived(), if waiting => {
                     self.note(shared, result?)?;
+                    self.note_arrived(shared).await?;
                 }
                 result = pacer.sleep(sleep_ns), if !over => result?,
                 // The next command may be due in an hour.
                 () = shared.stop.notified(), if !over => {}
             }
+        }
+        Ok(())
+    }
+
+    /// Takes what has arrived already. If commands were submitted after each run of replies, a load that is behind would send ever smaller
+    /// requests, which over TCP cost a system call each, and would never catch up.
+    async fn note_arrived(&mut self, shared: &Shared) -> anyhow::Result<()> {
+        while self.under_way() > 0 {
+            tokio::select! {
+                biased;
+                result = self.client.arrived() => self.note(shared, result?)?,
+                () = std::future::ready(()) => break,
+            };
         }
         Ok(())
     }
