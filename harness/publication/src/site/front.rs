@@ -108,7 +108,7 @@ fn how_sure(site: &Site<'_>, calibration: &Calibration, headline: &Collection) -
         .map(|answer| answer.error().abs());
     let mut sentences = vec![
         format!(
-            "All {} runs are kept. Each was checked afterwards: of {} acknowledged commands, {wrong} were lost, repeated or reordered.",
+            "Each of the {} runs was checked afterwards: of {} acknowledged commands, {wrong} were lost, repeated or reordered.",
             runs.len(),
             format::count(commands as f64)
         ),
@@ -139,10 +139,12 @@ fn how_sure(site: &Site<'_>, calibration: &Calibration, headline: &Collection) -
             .filter(|it| it.is_decided())
     };
     let ahead = decided().filter(|ratio| ratio.ratio > 1.0).count();
-    sentences.push(format!(
-        "Over the same transport Synod is certainly ahead of {ahead} of the {} libraries, and certainly behind {}. The rest is undecided.",
-        ratios().count(),
-        decided().count() - ahead
-    ));
+    let (behind, all) = (decided().count() - ahead, ratios().count());
+    sentences.push(match ahead + behind {
+        0 => "Over the same transport, these runs can't tell Synod from any of the libraries.".into(),
+        _ => format!(
+            "Over the same transport Synod is certainly ahead of {ahead} of the {all} libraries, and certainly behind {behind}."
+        ),
+    });
     sentences
 }
