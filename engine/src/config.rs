@@ -27,6 +27,8 @@ pub struct Config {
     pub limits: Limits,
     /// The longest value that this replica's WAL can store. Longer values from peers are rejected.
     pub value_bytes_max: usize,
+    /// The WAL pads each write to a multiple of this many bytes, which counts toward the limits on its length.
+    pub block_bytes: u64,
     /// Seeds the random part of election delays. Randomness is an input like any other.
     pub seed: u64,
     /// Another number each time that this replica starts, so that no answer to an earlier life is taken for one to this.
@@ -197,6 +199,7 @@ impl Config {
             timers: Timers::default(),
             limits: Limits::default(),
             value_bytes_max: BATCH_BYTES_CEILING,
+            block_bytes: 1,
             seed,
             life: seed,
         }

@@ -21,6 +21,8 @@ pub struct Persist {
     unsynced_bytes_max: usize,
     /// Total bytes of all records appended so far, approximately as stored in the WAL.
     appended_bytes: u64,
+    /// Each write is padded to a multiple of this.
+    block_bytes: u64,
 }
 
 /// Approximate size of a record in the WAL in addition to its value.
@@ -37,6 +39,16 @@ impl Persist {
             unsynced_bytes: 0,
             unsynced_bytes_max,
             appended_bytes: 0,
+            block_bytes: 1,
+        }
+    }
+
+    /// The same for a WAL that pads each write to a multiple of `block_bytes`.
+    #[must_use]
+    pub fn with_blocks(self, block_bytes: u64) -> Persist {
+        Persist {
+            block_bytes,
+            ..self
         }
     }
 
@@ -70,6 +82,8 @@ impl Persist {
         if news {
             self.durable = durable;
             self.progress_at = now;
+            // At least one write has ended. Under a light load, its padding is most of the log.
+            self.appended_bytes = self.appended_bytes.next_multiple_of(self.block_bytes);
             while let Some((lsn, bytes)) = self.unsynced.front().copied() {
                 if lsn > durable {
                     break;
@@ -101,7 +115,7 @@ impl Persist {
         self.unsynced_bytes
     }
 
-    /// Total bytes of all records since the start, approximately as stored in the WAL.
+    /// Total bytes of all records since the start, approximately as stored in the WAL, padding included.
     pub fn appended_bytes(&self) -> u64 {
         self.appended_bytes
     }

@@ -139,6 +139,25 @@ fn two_halves_fill_it_and_a_byte_less_does_not() {
     }
 }
 
+/// Without the padding, a log with one small command in each sync grew to fifteen times its limit.
+#[test]
+fn the_padding_of_each_write_counts_as_log() {
+    let mut persist = Persist::new(Lsn::ZERO, UNSYNCED_BYTES_MAX).with_blocks(4_096);
+    let mut write = |records: usize| {
+        let mut last = persist.durable();
+        for _ in 0..records {
+            let record = Record::Chosen {
+                slot: Slot(1),
+                value: Value::from(vec![0; 200]),
+            };
+            last = persist.append(Time(0), record, &mut Output::default());
+        }
+        persist.advance(Time(0), last);
+        persist.appended_bytes() / 4_096
+    };
+    assert_eq!([1, 1, 0, 15, 16].map(&mut write), [1, 2, 2, 3, 5]);
+}
+
 #[test]
 #[should_panic(expected = "durable went back")]
 fn durable_never_goes_back() {

@@ -140,6 +140,7 @@ fn read_disk<M: StateMachine>(config: &ReplicaConfig, machine: M) -> anyhow::Res
     }
     let engine = Config {
         value_bytes_max,
+        block_bytes: synod_storage::format::PAGE as u64,
         life: random_u64()?,
         ..config.engine.clone()
     };
