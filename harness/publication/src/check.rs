@@ -16,7 +16,7 @@ use synod_records::run_folder::RunFolder;
 use synod_records::{file, names};
 
 use crate::contents::{self, Contents};
-use crate::kept::{files_below, kept_below};
+use crate::kept::{SERIES, SERIES_SECONDS_MAX, files_below, kept_below};
 use crate::privacy::{first_private, own_names};
 use crate::published::Published;
 
@@ -195,12 +195,10 @@ impl Findings {
         let (result, path) = (&run.result, &run.path);
         self.runs += 1;
         self.look_at_build(path, &result.machine);
-        for name in [
-            names::CONFIGURATION,
-            names::ENVIRONMENT,
-            names::LATENCIES,
-            names::TIMELINE,
-        ] {
+        let series = SERIES
+            .into_iter()
+            .filter(|_| result.seconds <= SERIES_SECONDS_MAX);
+        for name in series.chain([names::CONFIGURATION, names::ENVIRONMENT]) {
             if !path.join(name).is_file() {
                 self.note(path, format!("has no {name}"));
             }

@@ -76,6 +76,8 @@ pub enum Form {
     Saturation,
     /// Curves over a size, with their laws.
     Growth(Dimension),
+    /// A long run, minute by minute.
+    Minutes,
     /// Whether two results of one comparison agree.
     Agreement,
     /// What its command printed, of a calibration or a trend.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use serde::Deserialize;
 use synod_process::failure::usage;
 use synod_process::output::write_whole;
 use synod_records::names;
@@ -19,6 +20,10 @@ const KEPT: [&str; 9] = [
     names::CALIBRATION,
     names::TREND,
 ];
+/// These grow with every second of a run.
+pub const SERIES: [&str; 2] = [names::LATENCIES, names::TIMELINE];
+/// A longer run is published without its series, which take megabytes. Its result has the figures of each minute.
+pub const SERIES_SECONDS_MAX: u32 = 300;
 /// Where a run had its programs and files. They change none of its figures.
 const PLACES: [&str; 3] = ["out = ", "data = ", "program = "];
 /// The folder of a comparison, its `runs`, and each run.
@@ -58,7 +63,8 @@ pub fn kept_below(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 /// Makes `to` the published form of the result in `from`. Of what was there before, only files that this function writes are removed.
 pub fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
-    let files = kept_below(from)?;
+    let mut files = kept_below(from)?;
+    files.retain(|file| !is_long_series(&from.join(file)));
     if to.exists() {
         for old in kept_below(to)?.iter().filter(|old| !files.contains(old)) {
             let path = to.join(old);
@@ -80,6 +86,19 @@ pub fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn is_long_series(path: &Path) -> bool {
+    #[derive(Deserialize)]
+    struct Length {
+        seconds: u32,
+    }
+    let length = || {
+        let result = std::fs::read(path.with_file_name(names::RESULT)).ok()?;
+        serde_json::from_slice::<Length>(&result).ok()
+    };
+    SERIES.iter().any(|name| path.ends_with(name))
+        && length().is_some_and(|length| length.seconds > SERIES_SECONDS_MAX)
+}
+
 /// Settings and JSON have a line for each key.
 fn without_places(line: &str) -> Option<String> {
     if PLACES.iter().any(|key| line.starts_with(key)) {
@@ -96,6 +115,19 @@ fn without_places(line: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_long_runs_lose_their_series() {
+        for (seconds, expected) in [(SERIES_SECONDS_MAX, 3), (SERIES_SECONDS_MAX + 1, 1)] {
+            let folder = tempfile::tempdir().unwrap();
+            let (from, to) = (folder.path().join("from"), folder.path().join("to"));
+            for name in [names::RESULT, names::LATENCIES, names::TIMELINE] {
+                write_whole(&from.join(name), &format!("{{\"seconds\": {seconds}}}")).unwrap();
+            }
+            copy(&from, &to).unwrap();
+            assert_eq!(files_below(&to).unwrap().len(), expected);
+        }
+    }
 
     #[test]
     fn data_is_copied_without_places_and_only_its_own_kind_is_replaced() {

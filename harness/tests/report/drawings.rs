@@ -189,6 +189,21 @@ fn latencies_are_not_drawn_over_a_gap() {
 }
 
 #[test]
+fn a_leak_shows_minute_by_minute() {
+    let directory = directory();
+    let folder = directory.path().join("leaking");
+    let leak = |result: &mut serde_json::Value| {
+        let minutes = result["minutes"].as_array_mut().expect("a list");
+        for (minute, mebibytes) in minutes.iter_mut().zip(1u64..) {
+            minute["replicas"][1]["memory_bytes"] = ((1_000 * mebibytes) << 20).into();
+        }
+    };
+    changed("long-600", &folder, leak, |_, count| count);
+    let caption = "The median is 3000 MiB in the first half and 8000 MiB in the second.";
+    assert!(page_of(&folder).contains(caption));
+}
+
+#[test]
 fn ten_minutes_are_a_small_page() {
     let directory = directory();
     let page = directory.path().join("report.html");

@@ -4,6 +4,7 @@ mod cdf;
 pub mod figures;
 pub mod growth;
 pub mod hockey_stick;
+pub mod minutes;
 mod overlay;
 mod steps;
 mod timeline;
@@ -33,6 +34,7 @@ pub fn sections(view: &View<'_>) -> Vec<Section> {
         ("Latency distribution", cdf::NOTE, cdf::plots(view)),
         ("Under faults", overlay::NOTE, overlay::plots(view)),
         ("Over time", timeline::NOTE, timeline::plots(view)),
+        ("Minute by minute", minutes::NOTE, minutes::plots(view)),
     ]
     .into_iter()
     .filter(|(_, _, plots)| !plots.is_empty())

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use synod_analysis::collection::Collection;
 use synod_analysis::report::page::{figures, notes};
 use synod_analysis::report::plot::{Plot, stem};
-use synod_analysis::report::plots::{figures as bars, growth, hockey_stick};
+use synod_analysis::report::plots::{figures as bars, growth, hockey_stick, minutes};
 use synod_analysis::report::summary;
 use synod_analysis::report::view::View;
 use synod_process::failure::usage;
@@ -26,6 +26,7 @@ pub fn section(site: &Site<'_>, exhibit: &Exhibit) -> anyhow::Result<Markup> {
         Form::Bars => drawn(bars::NOTE, &|view| bars::plots(view, &wanted))?,
         Form::Saturation => drawn(hockey_stick::NOTE, &hockey_stick::plots)?,
         Form::Growth(along) => drawn(growth::NOTE, &|view| growth::plots(view, along, &wanted))?,
+        Form::Minutes => drawn(minutes::NOTE, &minutes::plots)?,
         Form::Agreement => agreement(site, exhibit)?,
         Form::Printed => html! {
             @for name in &exhibit.results { pre.printed { (site.result(name).printed()) } }
