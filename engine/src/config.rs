@@ -245,7 +245,7 @@ impl Config {
             limits.batch_bytes_max <= BATCH_BYTES_CEILING,
             "batch_bytes_max",
             limits.batch_bytes_max,
-            "at most 1 MiB, so that it fits one write of the WAL",
+            "at most 1049600 (1 MiB and 1 KiB), so that it fits one write of the WAL",
         )?;
         rule(
             limits.request_bytes_max <= limits.batch_bytes_max,
@@ -399,8 +399,8 @@ pub const UNSYNCED_RECORD_BYTES: usize = 256;
 
 /// Parts of a snapshot that a replica requests ahead.
 pub const SNAPSHOT_PARTS_AHEAD: u64 = 4;
-/// A record must fit into one group of the WAL.
-pub const BATCH_BYTES_CEILING: usize = 1 << 20;
+/// A record must fit into one group of the WAL. This leaves room for a command of 1 MiB and what its request adds.
+pub const BATCH_BYTES_CEILING: usize = (1 << 20) + (1 << 10);
 /// A Promise carries up to two windows and must fit into one frame of 16 MiB.
 pub const WINDOW_BYTES_CEILING: usize = 4 << 20;
 

@@ -74,6 +74,7 @@
 //!     token: 7, // must be random in production: it protects the session
 //!     reads: ReadMode::default(),
 //!     outstanding_max: 100,
+//!     request_bytes_max: 64 << 10,
 //!     retry_after_ns: 1_000_000_000,
 //!     deadline_ns: 10_000_000_000,
 //! });

@@ -75,7 +75,11 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["at least 40 bytes"],
     ),
     (
-        &["run", "--payload", "999999"],
+        &["run", "--payload", "1048577"],
+        &["the limit is 1048576 bytes"],
+    ),
+    (
+        &["run", "--payload", "999999", "--state-machine", "kv"],
         &["the limit is 262144 bytes"],
     ),
     (

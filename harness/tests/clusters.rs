@@ -81,6 +81,22 @@ fn checked(finished: &Finished, out: &Path) -> serde_json::Value {
 
 /// With the driver that is not the default.
 #[test]
+fn commands_of_a_mebibyte_outlive_their_leader() {
+    clean(&[
+        "--payload",
+        "1048576",
+        "--seconds",
+        "3",
+        "--warmup",
+        "0",
+        "--outstanding",
+        "2",
+        "--kill-leader-after",
+        "1",
+    ]);
+}
+
+#[test]
 fn a_crash_of_all_replicas_loses_nothing() {
     let result = clean(&[
         "--driver",

@@ -113,6 +113,7 @@ fn client_config(files: &Files, seed: u64) -> ClientConfig {
         deadline: Duration::from_secs(60),
         reads: ReadMode::default(),
         outstanding_max: 16,
+        request_bytes_max: synod_transport::client::REQUEST_BYTES_MAX,
         mtu_max: MTU_MAX_DEFAULT,
         seed,
     }

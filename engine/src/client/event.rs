@@ -3,7 +3,7 @@
 use crate::ids::{CommandNumber, SessionId};
 use crate::wire::client::{Answers, Replies};
 
-use super::runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};
+use super::runs::OUTSTANDING_BYTES_MAX;
 
 /// What the session reports to its user, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,12 +86,12 @@ pub enum SubmitError {
         commands_max: u32,
     },
     /// The commands are too long for one request.
-    #[error(
-        "{bytes} bytes of commands exceed the limit of {REQUEST_BYTES_MAX} bytes: send less at once"
-    )]
+    #[error("{bytes} bytes of commands exceed the limit of {bytes_max} bytes: send less at once")]
     TooLong {
         /// Their length in bytes.
         bytes: usize,
+        /// The limit.
+        bytes_max: usize,
     },
     /// The session has failed.
     #[error(transparent)]

@@ -8,7 +8,7 @@ use crate::ids::{CommandNumber, SessionId, Time};
 use crate::wire::client::{ClientMessage, LENGTH_BYTES, Queries, ReadMode, Request};
 use crate::wire::{FRAME_PREFIX_BYTES, Frame};
 
-/// Maximum bytes of encoded commands per request. The replicas have the same limit.
+/// Maximum bytes of encoded commands per request, if the replicas have their default limit.
 pub const REQUEST_BYTES_MAX: usize = 512 * 1024;
 /// Maximum bytes of unanswered commands, which are kept so that they can be resent.
 pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;

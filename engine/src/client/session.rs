@@ -19,7 +19,7 @@ use crate::wire::client::{ClientMessage, ReadMode, ServerMessage};
 use super::event::{Event, SessionCounters, SessionError, SubmitError};
 use super::queries::PendingQueries;
 use super::routing::Routing;
-use super::runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX, Run, Runs};
+use super::runs::{OUTSTANDING_BYTES_MAX, Run, Runs};
 use held::HeldCommands;
 
 /// The retry delay doubles up to this factor as long as nothing comes back.
@@ -37,6 +37,9 @@ pub struct SessionConfig {
     pub reads: ReadMode,
     /// Maximum number of unanswered commands.
     pub outstanding_max: u32,
+    /// Maximum bytes of one run of commands or queries. It must not exceed the `request_bytes_max` of the replicas,
+    /// which is [`REQUEST_BYTES_MAX`](super::REQUEST_BYTES_MAX) by default.
+    pub request_bytes_max: usize,
     /// If nothing comes back for this long, the oldest request is resent.
     pub retry_after_ns: u64,
     /// If a command is not answered within this time, it is reported as late.
@@ -148,9 +151,7 @@ impl Session {
             }
         }
         let bytes = commands.len();
-        if bytes > REQUEST_BYTES_MAX {
-            return Err(SubmitError::TooLong { bytes });
-        }
+        self.check_length(bytes)?;
         let commands_max = self.config.outstanding_max;
         let outstanding = self.outstanding() + u64::from(count);
         if outstanding > u64::from(commands_max)
@@ -163,6 +164,14 @@ impl Session {
             self.retry_factor = 1;
         }
         Ok(self.runs.append(now, commands, count))
+    }
+
+    fn check_length(&self, bytes: usize) -> Result<(), SubmitError> {
+        let bytes_max = self.config.request_bytes_max;
+        match bytes > bytes_max {
+            true => Err(SubmitError::TooLong { bytes, bytes_max }),
+            false => Ok(()),
+        }
     }
 
     /// The number of unanswered commands.

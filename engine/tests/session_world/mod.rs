@@ -78,6 +78,7 @@ impl World {
             token: 4,
             reads,
             outstanding_max: 1_000_000,
+            request_bytes_max: synod_engine::client::REQUEST_BYTES_MAX,
             retry_after_ns: 500 * MS,
             deadline_ns: 3_600_000 * MS,
         };

@@ -13,7 +13,7 @@ use synod_process::failure::usage;
 use synod_process::random::random_u64;
 use synod_records::load_file::{ClusterTarget, Load, LoadFile, Target};
 use synod_records::system::Transport;
-use synod_transport::client::{Arrived, OUTSTANDING_BYTES_MAX};
+use synod_transport::client::{Arrived, OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};
 use synod_transport::{Client, ClientCounters};
 
 use crate::redis::RedisClient;
@@ -64,11 +64,14 @@ impl LoadClient {
         };
         let mix = file.mix.unwrap_or_default();
         let reads = mix.consistency.read_mode().unwrap_or_default();
+        // A run raises the limits of its replicas for commands that need it.
+        let request_bytes_max = REQUEST_BYTES_MAX.max(LENGTH_BYTES + file.payload_bytes as usize);
         let Some(security) = security else {
             let replicas = client_file::replicas(&target.replicas)?;
             let mut config = client_config(cluster, replicas, identity)?;
             config.deadline = deadline;
             config.outstanding_max = outstanding_max;
+            config.request_bytes_max = request_bytes_max;
             config.seed = seed;
             config.reads = reads;
             if let Some(mtu_max) = target.mtu_max {
@@ -89,6 +92,7 @@ impl LoadClient {
             security,
             deadline,
             outstanding_max,
+            request_bytes_max,
             token: random_u64().context("no token")?,
             reads,
         };

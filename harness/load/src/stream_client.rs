@@ -42,6 +42,7 @@ pub struct StreamClientConfig {
     pub security: Security,
     pub deadline: Duration,
     pub outstanding_max: u32,
+    pub request_bytes_max: usize,
     /// A secret that nobody guesses.
     pub token: u64,
     /// Who answers queries.
@@ -96,6 +97,7 @@ impl StreamClient {
             token: config.token,
             reads: config.reads,
             outstanding_max: config.outstanding_max,
+            request_bytes_max: config.request_bytes_max,
             retry_after_ns: RETRY_AFTER.as_nanos() as u64,
             deadline_ns: config.deadline.as_nanos() as u64,
         });

@@ -11,6 +11,7 @@ use synod_engine::wire::client::ReadMode;
 use synod_process::failure::usage;
 use synod_process::random::random_u64;
 use synod_process::toml_file;
+use synod_transport::client::REQUEST_BYTES_MAX;
 use synod_transport::{Address, ClientConfig, Identity, Resolver, mtu_of_paths};
 
 use crate::certificates::{Certificates, parse_cluster};
@@ -121,6 +122,7 @@ pub fn client_config<A: Into<Address>>(
         deadline: Duration::from_millis(DEADLINE_MS_DEFAULT),
         reads: ReadMode::default(),
         outstanding_max: OUTSTANDING_MAX_DEFAULT,
+        request_bytes_max: REQUEST_BYTES_MAX,
         seed: random_u64()?,
     })
 }

@@ -32,6 +32,7 @@ impl Callers {
             deadline: Duration::MAX,
             reads: ReadMode::default(),
             outstanding_max: 1,
+            request_bytes_max: synod_transport::client::REQUEST_BYTES_MAX,
             mtu_max: MTU_MIN,
             seed,
         };

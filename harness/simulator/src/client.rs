@@ -489,6 +489,7 @@ fn session(plan: &ClientPlan, replicas: u8, token: u64) -> Session {
         token,
         reads: mode_of(token),
         outstanding_max: plan.window,
+        request_bytes_max: synod_engine::client::REQUEST_BYTES_MAX,
         retry_after_ns: plan.retry_after_ns,
         deadline_ns: DEADLINE_NS,
     })

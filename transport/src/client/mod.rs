@@ -72,6 +72,9 @@ pub struct ClientConfig {
     pub reads: ReadMode,
     /// The maximum number of commands that have no reply, or whose reply has not been taken yet.
     pub outstanding_max: u32,
+    /// The maximum bytes of one command or run, lengths included: [`REQUEST_BYTES_MAX`], unless all replicas have a
+    /// higher `request_bytes_max`. A replica closes the connection of a client that exceeds its limit.
+    pub request_bytes_max: usize,
     /// The largest UDP payload that path discovery tries.
     pub mtu_max: u16,
     /// Seeds the jitter of reconnect delays. It should be different for every client.
@@ -400,7 +403,8 @@ impl Drop for Client {
 /// A run that consists of one command.
 fn run_of_one(command: &[u8]) -> Result<Bytes, SubmitError> {
     let bytes = command.len();
-    let length = u32::try_from(bytes).map_err(|_| SubmitError::TooLong { bytes })?;
+    let bytes_max = u32::MAX as usize;
+    let length = u32::try_from(bytes).map_err(|_| SubmitError::TooLong { bytes, bytes_max })?;
     let mut run = BytesMut::with_capacity(LENGTH_BYTES + bytes);
     run.put_u32_le(length);
     run.put_slice(command);
@@ -414,6 +418,7 @@ fn session_config(config: &ClientConfig, token: u64) -> Result<SessionConfig, Cl
         token,
         reads: config.reads,
         outstanding_max: config.outstanding_max,
+        request_bytes_max: config.request_bytes_max,
         retry_after_ns: nanos(RETRY_AFTER),
         deadline_ns: nanos(config.deadline),
     })

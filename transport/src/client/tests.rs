@@ -101,6 +101,7 @@ impl World {
             deadline: Duration::from_secs(60),
             reads: ReadMode::default(),
             outstanding_max: 1,
+            request_bytes_max: super::REQUEST_BYTES_MAX,
             mtu_max: MTU_MIN,
             seed: 1,
         };

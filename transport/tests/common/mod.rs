@@ -87,6 +87,7 @@ impl Cluster {
             deadline: HANG,
             reads: ReadMode::default(),
             outstanding_max: 4096,
+            request_bytes_max: synod_transport::client::REQUEST_BYTES_MAX,
             mtu_max: MTU_MAX_DEFAULT,
             seed,
         }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::client::event::{Event, SubmitError};
-use crate::client::runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};
+use crate::client::runs::OUTSTANDING_BYTES_MAX;
 use crate::ids::{CommandNumber, ReplicaId, Time};
 use crate::wire::client::{Answers, ReadMode, Reason, Unanswered};
 
@@ -29,9 +29,7 @@ impl Session {
             return Err(failure.clone().into());
         }
         let bytes = queries.len();
-        if bytes > REQUEST_BYTES_MAX {
-            return Err(SubmitError::TooLong { bytes });
-        }
+        self.check_length(bytes)?;
         let commands_max = self.config.outstanding_max;
         let pending = self.queries.runs();
         let outstanding = self.outstanding_queries() + u64::from(count);

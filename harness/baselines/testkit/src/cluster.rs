@@ -89,6 +89,7 @@ impl Cluster {
             deadline: HANG_GUARD,
             reads: ReadMode::default(),
             outstanding_max: 64,
+            request_bytes_max: synod_transport::client::REQUEST_BYTES_MAX,
             mtu_max: 8_952,
             seed: 7,
         };
@@ -113,6 +114,7 @@ impl Cluster {
             security,
             deadline: HANG_GUARD,
             outstanding_max: COMMANDS,
+            request_bytes_max: synod_transport::client::REQUEST_BYTES_MAX,
             token: 7,
             reads: ReadMode::default(),
         };

@@ -1,6 +1,7 @@
 //! The configuration files of the processes of an experiment: part of what is published.
 
 use synod_cluster::inventory::Inventory;
+use synod_engine::config::{BATCH_BYTES_CEILING, Limits};
 use synod_engine::ids::ReplicaId;
 use synod_network::host::Host;
 use synod_node::choices::Acknowledgement;
@@ -13,6 +14,7 @@ use synod_records::load_file::{ClusterTarget, LoadFile, Target};
 use synod_records::names;
 
 use super::Plan;
+use super::validation::PAYLOAD_BYTES_MAX;
 use crate::layout::Layout;
 
 /// Of every replica that has a host of its own.
@@ -78,7 +80,7 @@ impl Plan {
                 snapshot_distance_bytes: self.snapshot_distance_bytes,
                 cache_bytes_max: self.tuning.cache_bytes_max,
                 clients_max: self.clients_max(),
-                ..LimitsTable::default()
+                ..self.limits_for_payload()
             },
             storage: StorageTable {
                 segment_bytes: self.tuning.segment_bytes,
@@ -91,6 +93,19 @@ impl Plan {
                 ..TransportTable::default()
             },
             metrics: MetricsTable::default(),
+        }
+    }
+
+    /// Room for one command in a request and in a slot, if the defaults have too little.
+    fn limits_for_payload(&self) -> LimitsTable {
+        let (bytes, defaults) = (self.payload_bytes as usize, Limits::default());
+        let framed = bytes + BATCH_BYTES_CEILING - PAYLOAD_BYTES_MAX as usize;
+        let raised = |needed: usize, default: usize| (needed > default).then_some(needed);
+        LimitsTable {
+            command_bytes_max: raised(bytes, defaults.command_bytes_max),
+            request_bytes_max: raised(framed, defaults.request_bytes_max),
+            batch_bytes_max: raised(framed, defaults.batch_bytes_max),
+            ..LimitsTable::default()
         }
     }
 

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use synod_cluster::inventory::Inventory;
-use synod_engine::config::Limits;
+use synod_engine::machine::kv::VALUE_BYTES_MAX;
 use synod_engine::sessions::SESSION_OUTSTANDING_MAX;
 use synod_engine::wire::client::LENGTH_BYTES;
 use synod_load::workload::payload_bytes_min;
@@ -19,6 +19,9 @@ use synod_transport::client::OUTSTANDING_BYTES_MAX;
 use super::{Experiment, RequestedFault, WrittenIn};
 use crate::fault::{Action, FAULTS_MAX, Fault, Verb};
 use crate::{loop_disks, power};
+
+/// The longest command that fits into a slot, with room for what its request adds.
+pub(super) const PAYLOAD_BYTES_MAX: u32 = 1 << 20;
 
 /// What the packet filter of a host can lose.
 const FILTERED_LOSS_PERCENT: u8 = 10;
@@ -65,7 +68,10 @@ impl Experiment {
 
     fn check_payload(&self) -> anyhow::Result<()> {
         let least = payload_bytes_min(self.state_machine);
-        let most = Limits::default().command_bytes_max as u32;
+        let (most, why) = match self.state_machine {
+            MachineChoice::Kv => (VALUE_BYTES_MAX as u32, "the longest value of the store"),
+            _ => (PAYLOAD_BYTES_MAX, "a command has to fit into one slot"),
+        };
         let name = self.written_in.name("--payload", "payload_bytes =");
         let bytes = self.payload_bytes;
         if bytes < least {
@@ -76,7 +82,7 @@ impl Experiment {
         }
         if bytes > most {
             return Err(usage(format!(
-                "{name} {bytes}: the limit is {most} bytes (command_bytes_max)"
+                "{name} {bytes}: the limit is {most} bytes ({why})"
             )));
         }
         Ok(())
