@@ -386,3 +386,6 @@ fn named(counters: ClientCounters) -> Vec<(&'static str, u64)> {
     counters.report_metrics(&mut |metric, value| named.push((metric.name, value)));
     named
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,130 @@
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use synod_engine::client::REQUEST_BYTES_MAX;
+use synod_engine::ids::{ClusterId, ReplicaId, SessionId};
+use synod_engine::wire::client::{ClientMessage, LENGTH_BYTES, ReadMode, Replies, ServerMessage};
+use synod_node::choices::MachineChoice;
+use synod_records::load_file::{Load, LoadFile, RedisTarget, Target};
+use tokio::net::TcpListener;
+
+use super::ClientLoop;
+use crate::load_client::{LoadClient, outstanding_max};
+use crate::security::Security;
+use crate::stream_client::{StreamClient, StreamClientConfig};
+use crate::{Shared, stream};
+
+/// The replica answers so many requests at once,
+const BURST: usize = 16;
+/// or all that it has when no more come.
+const SILENCE: Duration = Duration::from_millis(50);
+const BURSTS: u64 = 12;
+const SESSION: SessionId = SessionId(1);
+
+/// A request after each reply made the load the slowest part of a saturated run over TCP.
+#[tokio::test]
+async fn an_open_loop_sends_one_request_after_a_burst_of_replies() {
+    let local = tokio::task::LocalSet::new();
+    let (requests, bursts, ticks) = local.run_until(play()).await;
+    // A timer that was cancelled may end the next sleep early, so each burst may cause two.
+    let expected = ticks + 2 * bursts + 2;
+    assert!(
+        requests <= expected,
+        "{requests} requests after {ticks} ticks and {bursts} bursts"
+    );
+}
+
+/// Returns the requests that the replica got, its bursts of replies, and how often the pacer could tick meanwhile.
+async fn play() -> (u64, u64, u64) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let file = load_file(RedisTarget {
+        address: address.into(),
+        user: None,
+        password_file: None,
+    });
+    let shared = Rc::new(Shared::new(Instant::now(), 0, file.seconds).unwrap());
+    let replica = tokio::task::spawn_local(answer_in_bursts(listener, Rc::clone(&shared)));
+    let config = StreamClientConfig {
+        cluster: ClusterId(1),
+        replicas: vec![(ReplicaId(1), address)],
+        security: Security::Plaintext,
+        deadline: Duration::from_millis(file.deadline_ms),
+        outstanding_max: outstanding_max(&file),
+        request_bytes_max: REQUEST_BYTES_MAX,
+        token: 7,
+        reads: ReadMode::default(),
+    };
+    let client = LoadClient::Tcp(StreamClient::connect(config).await.unwrap());
+    let end = ClientLoop::new(&file, 0, client).run(shared).await;
+    assert_eq!(end.error, None);
+    replica.await.unwrap()
+}
+
+async fn answer_in_bursts(listener: TcpListener, shared: Rc<Shared>) -> (u64, u64, u64) {
+    let (socket, _) = listener.accept().await.unwrap();
+    let (stream, mut frames) = stream::open(socket, None, 1 << 20).await.unwrap();
+    let (mut arrived, mut held) = (Vec::new(), Vec::new());
+    let (mut requests, mut bursts, mut counted) = (0, 0, None);
+    loop {
+        let waited = tokio::time::timeout(SILENCE, frames.many(&mut arrived)).await;
+        // The greeting is no message.
+        for message in arrived.drain(..).flat_map(ClientMessage::decode) {
+            match message {
+                ClientMessage::Open { token } => {
+                    let session = SESSION;
+                    stream.push(ServerMessage::Opened { token, session }.encode());
+                }
+                ClientMessage::Request(request) => {
+                    requests += 1;
+                    held.push(ServerMessage::Replies(Replies {
+                        session: SESSION,
+                        first: request.first,
+                        count: request.count,
+                        replies: Bytes::from(vec![0; request.count as usize * LENGTH_BYTES]),
+                    }));
+                }
+                ClientMessage::Close { .. } => return counted.unwrap(),
+                _ => {}
+            }
+        }
+        if held.len() >= BURST || (waited.is_err() && !held.is_empty()) {
+            let burst: BytesMut = held.drain(..).flat_map(|it| it.encode()).collect();
+            stream.push(burst.freeze());
+            bursts += 1;
+            if bursts == BURSTS {
+                counted = Some((requests, bursts, shared.now_ns() / 1_000_000));
+                shared.stopping.set(true);
+            }
+        }
+        stream.flush();
+    }
+}
+
+/// Commands are due in every turn of the loop. Nobody looks at the target.
+fn load_file(target: RedisTarget) -> LoadFile {
+    LoadFile {
+        state_machine: MachineChoice::Log,
+        clients: 1,
+        payload_bytes: 16,
+        warmup_s: 0,
+        seconds: 60,
+        seed: 1,
+        deadline_ms: 60_000,
+        standing: false,
+        filled: false,
+        surge: None,
+        check_history: false,
+        replicated: false,
+        mix: None,
+        out: "unused".into(),
+        load: Load::Open {
+            rate: 100_000,
+            clients: 1,
+            connections: None,
+        },
+        part: None,
+        target: Target::Redis(target),
+    }
+}
