@@ -60,7 +60,7 @@ impl Stamps {
                 account: account.clone(),
                 // A session that the table lacks although it was opened before was closed before: nobody can tell how
                 // far it came.
-                begun: session.is_some_and(known) || before.is_empty(),
+                begun: session.is_some_and(known) || start == Slot::ZERO,
                 vouched: last,
                 highest: last,
                 skipped: BTreeSet::new(),
@@ -238,11 +238,21 @@ mod tests {
     use super::*;
 
     fn check(acknowledged: u64, executed: &[u64]) -> Verdict {
-        check_from(&[], None, acknowledged, executed)
+        check_after(Slot::ZERO, &[], None, acknowledged, executed)
+    }
+
+    fn check_from(
+        before: &[(u64, u64)],
+        session: Option<u64>,
+        acknowledged: u64,
+        executed: &[u64],
+    ) -> Verdict {
+        check_after(Slot(9), before, session, acknowledged, executed)
     }
 
     /// All commands are of session 3.
-    fn check_from(
+    fn check_after(
+        start: Slot,
         before: &[(u64, u64)],
         session: Option<u64>,
         acknowledged: u64,
@@ -256,7 +266,7 @@ mod tests {
             answers: Answers::default(),
         };
         let before = before.iter().copied().collect();
-        let mut stamps = Stamps::new(&[account], Slot(9), before);
+        let mut stamps = Stamps::new(&[account], start, before);
         for number in executed {
             let mut stamp = [0u8; STAMP_BYTES];
             stamp[..8].copy_from_slice(&7u64.to_le_bytes());
@@ -305,6 +315,14 @@ mod tests {
         let verdict = check_from(&[(5, 9)], Some(8 << 16), 5, &[]);
         assert_eq!((verdict.lost, verdict.vouched), (0, 5));
         assert_eq!(check_from(&[(5, 9)], Some(10 << 16), 5, &[]).lost, 5);
+    }
+
+    /// It was once taken for the beginning of the log, and every command for lost.
+    #[test]
+    fn a_snapshot_may_be_from_after_all_sessions_were_closed() {
+        let verdict = check_from(&[], Some(8 << 16), 5, &[]);
+        assert_eq!((verdict.lost, verdict.vouched), (0, 5));
+        assert_eq!(check_from(&[], Some(10 << 16), 5, &[]).lost, 5);
     }
 
     #[test]
