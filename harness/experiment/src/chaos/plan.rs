@@ -18,10 +18,10 @@ use crate::layout::free_name;
 
 /// Small, so that a run goes through many segments and recycles none of the effort.
 const SEGMENT_BYTES: u64 = 4 << 20;
-/// The smallest that is allowed, for the same reason: a replica that is away for a second is beyond the trim floor, and for
-/// some seconds on a machine that does little else.
-const SNAPSHOT_DISTANCE_BYTES: u64 = 64 << 10;
-/// Less than the commands of that distance, each a block of the WAL: what it lacks is no longer in memory either.
+/// 256 syncs of one block each: a replica that is away for a second is beyond the trim floor, and for some seconds on a
+/// machine that does little else.
+const SNAPSHOT_DISTANCE_BYTES: u64 = 1 << 20;
+/// Less than the commands of that distance: what it lacks is no longer in memory either.
 const CACHE_BYTES_MAX: usize = 8 << 10;
 
 #[derive(Clone, Debug, Serialize)]
