@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use synod_engine::client::REQUEST_BYTES_MAX;
-use synod_engine::ids::{ClusterId, ReplicaId, SessionId};
+use synod_engine::ids::{Ballot, ClusterId, ReplicaId, SessionId};
 use synod_engine::wire::client::{ClientMessage, LENGTH_BYTES, ReadMode, Replies, ServerMessage};
 use synod_node::choices::MachineChoice;
 use synod_records::load_file::{Load, LoadFile, RedisTarget, Target};
@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use super::ClientLoop;
 use crate::load_client::{LoadClient, outstanding_max};
 use crate::security::Security;
-use crate::stream_client::{StreamClient, StreamClientConfig};
+use crate::stream_client::{HELLO_BYTES, StreamClient, StreamClientConfig};
 use crate::{Shared, stream};
 
 /// The replica answers so many requests at once,
@@ -20,6 +20,7 @@ const BURST: usize = 16;
 /// or all that it has when no more come.
 const SILENCE: Duration = Duration::from_millis(50);
 const BURSTS: u64 = 12;
+const REPLICA: ReplicaId = ReplicaId(1);
 const SESSION: SessionId = SessionId(1);
 
 /// A request after each reply made the load the slowest part of a saturated run over TCP.
@@ -48,7 +49,7 @@ async fn play() -> (u64, u64, u64) {
     let replica = tokio::task::spawn_local(answer_in_bursts(listener, Rc::clone(&shared)));
     let config = StreamClientConfig {
         cluster: ClusterId(1),
-        replicas: vec![(ReplicaId(1), address)],
+        replicas: vec![(REPLICA, address)],
         security: Security::Plaintext,
         deadline: Duration::from_millis(file.deadline_ms),
         outstanding_max: outstanding_max(&file),
@@ -65,13 +66,23 @@ async fn play() -> (u64, u64, u64) {
 async fn answer_in_bursts(listener: TcpListener, shared: Rc<Shared>) -> (u64, u64, u64) {
     let (socket, _) = listener.accept().await.unwrap();
     let (stream, mut frames) = stream::open(socket, None, 1 << 20).await.unwrap();
+    frames.exact(HELLO_BYTES).await.unwrap();
+    let leader = ServerMessage::Leader {
+        ballot: Ballot {
+            round: 1,
+            replica: REPLICA,
+        },
+        leader: Some(REPLICA),
+    };
+    stream.push(leader.encode());
+    stream.flush();
     let (mut arrived, mut held) = (Vec::new(), Vec::new());
     let (mut requests, mut bursts, mut counted) = (0, 0, None);
     loop {
         let waited = tokio::time::timeout(SILENCE, frames.many(&mut arrived)).await;
-        // The greeting is no message.
-        for message in arrived.drain(..).flat_map(ClientMessage::decode) {
-            match message {
+        let is_silent = waited.map(Result::unwrap).is_err();
+        for frame in arrived.drain(..) {
+            match ClientMessage::decode(frame).unwrap() {
                 ClientMessage::Open { token } => {
                     let session = SESSION;
                     stream.push(ServerMessage::Opened { token, session }.encode());
@@ -89,7 +100,7 @@ async fn answer_in_bursts(listener: TcpListener, shared: Rc<Shared>) -> (u64, u6
                 _ => {}
             }
         }
-        if held.len() >= BURST || (waited.is_err() && !held.is_empty()) {
+        if held.len() >= BURST || (is_silent && !held.is_empty()) {
             let burst: BytesMut = held.drain(..).flat_map(|it| it.encode()).collect();
             stream.push(burst.freeze());
             bursts += 1;
