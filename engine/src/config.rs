@@ -235,6 +235,7 @@ impl Config {
     /// Checks the limits on the path of a command: request, batch, window and disk.
     fn check_path(&self) -> Result<(), ConfigError> {
         let limits = &self.limits;
+        rule(self.block_bytes > 0, "block_bytes", 0, "at least 1")?;
         rule(
             limits.window_slots_max >= 1 && limits.window_slots_max <= 65_536,
             "window_slots_max",
@@ -474,6 +475,7 @@ mod tests {
         assert!(broken(|c| c.limits.request_bytes_max = 2 << 20).contains("request_bytes_max"));
         assert!(broken(|c| c.limits.batch_bytes_max = 2 << 20).contains("batch_bytes_max"));
         assert!(broken(|c| c.preferred_leader = Some(ReplicaId(16))).contains("preferred_leader"));
+        assert!(broken(|c| c.block_bytes = 0).contains("block_bytes"));
         assert!(broken(|c| c.limits.state_hash_slots = 0).contains("state_hash_slots"));
         assert!(broken(|c| c.timers.heartbeat_ns = 200_000_000).contains("election_timeout_ns"));
     }
