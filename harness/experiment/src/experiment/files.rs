@@ -21,6 +21,8 @@ use crate::layout::Layout;
 const PORT: u16 = 7_400;
 /// Connections of whoever looks at a replica during a run.
 const SPARE_CLIENTS: usize = 64;
+/// More than a request adds to one command, and as much as a slot has beyond the longest one.
+const REQUEST_HEAD_BYTES: usize = BATCH_BYTES_CEILING - PAYLOAD_BYTES_MAX as usize;
 
 impl Plan {
     /// Makes the directories, certificates and configuration files.
@@ -99,7 +101,7 @@ impl Plan {
     /// Room for one command in a request and in a slot, if the defaults have too little.
     fn limits_for_payload(&self) -> LimitsTable {
         let (bytes, defaults) = (self.payload_bytes as usize, Limits::default());
-        let framed = bytes + BATCH_BYTES_CEILING - PAYLOAD_BYTES_MAX as usize;
+        let framed = bytes + REQUEST_HEAD_BYTES;
         let raised = |needed: usize, default: usize| (needed > default).then_some(needed);
         LimitsTable {
             command_bytes_max: raised(bytes, defaults.command_bytes_max),

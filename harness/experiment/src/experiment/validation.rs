@@ -68,9 +68,10 @@ impl Experiment {
 
     fn check_payload(&self) -> anyhow::Result<()> {
         let least = payload_bytes_min(self.state_machine);
-        let (most, why) = match self.state_machine {
-            MachineChoice::Kv => (VALUE_BYTES_MAX as u32, "the longest value of the store"),
-            _ => (PAYLOAD_BYTES_MAX, "a command has to fit into one slot"),
+        let is_stored = self.state_machine == MachineChoice::Kv || self.system.is_external();
+        let (most, why) = match is_stored {
+            true => (VALUE_BYTES_MAX as u32, "for a key-value store or a server"),
+            false => (PAYLOAD_BYTES_MAX, "so that a command fits into one slot"),
         };
         let name = self.written_in.name("--payload", "payload_bytes =");
         let bytes = self.payload_bytes;
@@ -82,7 +83,7 @@ impl Experiment {
         }
         if bytes > most {
             return Err(usage(format!(
-                "{name} {bytes}: the limit is {most} bytes ({why})"
+                "{name} {bytes}: the limit is {most} bytes {why}"
             )));
         }
         Ok(())

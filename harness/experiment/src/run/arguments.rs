@@ -51,7 +51,7 @@ pub struct RunArguments {
     /// and the latency shows what it does to the others
     #[arg(long, value_name = "N", conflicts_with = "rate", value_parser = count::<u32>(1..=1_000_000))]
     pub greedy: Option<u32>,
-    /// Bytes per command: at least 16 for log and 40 for kv, because each carries a stamp
+    /// Bytes per command: 16 to 1048576 for log, 40 to 262144 for kv; each carries a stamp
     #[arg(long, default_value_t = Experiment::default().payload_bytes, value_name = "BYTES", value_parser = count::<u32>(0..=u64::from(u32::MAX)))]
     pub payload: u32,
     #[command(flatten)]
