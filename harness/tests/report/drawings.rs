@@ -200,7 +200,24 @@ fn a_leak_shows_minute_by_minute() {
     };
     changed("long-600", &folder, leak, |_, count| count);
     let caption = "The median is 3000 MiB in the first half and 8000 MiB in the second.";
-    assert!(page_of(&folder).contains(caption));
+    let page = page_of(&folder);
+    assert!(page.contains(caption) && page.contains("memory by the minute"));
+}
+
+#[test]
+fn memory_that_was_not_recorded_is_not_drawn() {
+    let directory = directory();
+    let folder = directory.path().join("unknown");
+    let forget = |result: &mut serde_json::Value| {
+        for minute in result["minutes"].as_array_mut().expect("a list") {
+            for replica in minute["replicas"].as_array_mut().expect("a list") {
+                replica["memory_bytes"] = 0.into();
+            }
+        }
+    };
+    changed("long-600", &folder, forget, |_, count| count);
+    let page = page_of(&folder);
+    assert!(page.contains("disk space by the minute") && !page.contains("memory by the minute"));
 }
 
 #[test]

@@ -63,7 +63,9 @@ pub fn plots(view: &View<'_>) -> Vec<Plot> {
         let first = entry.loaded.runs.first();
         let minutes = first.map_or(&[][..], |run| &run.result.minutes);
         if minutes.len() >= MINUTES_MIN {
-            let drawn = QUANTITIES.iter();
+            // What could not be looked at is recorded as 0, and is no flat line.
+            let is_known = |it: &&Quantity| minutes.iter().any(|minute| (it.of)(minute) > 0.0);
+            let drawn = QUANTITIES.iter().filter(is_known);
             plots.extend(drawn.map(|quantity| plot(quantity, &entry.series, minutes)));
         }
     }
