@@ -11,7 +11,7 @@ use synod_analysis::report::format;
 use synod_analysis::report::names::capitalised;
 use synod_analysis::report::page::notes;
 use synod_analysis::report::plot::Table;
-use synod_analysis::report::plots::growth;
+use synod_analysis::report::plots::{growth, minutes};
 use synod_analysis::report::view::{Entry, View, load_label, replicas_label};
 use synod_experiment::run::table::spent_rows;
 use synod_process::numbers::time;
@@ -58,10 +58,13 @@ fn filled(text: &str) -> String {
             ("headline", name) => headline(name),
             ("agreement", names) => agreement(names),
             ("laws", page) => laws(page),
+            ("minutes", name) => drift(name),
             ("printed", name) => printed(name),
             ("example", name) => example(name),
             (other, _) => {
-                panic!("{other}: comparisons, headline, agreement, laws, printed or example")
+                panic!(
+                    "{other}: comparisons, headline, agreement, laws, minutes, printed or example"
+                )
             }
         };
         filled.push_str(&format!("{BEGIN}{mark} -->\n{made}{END}{after}"));
@@ -278,6 +281,15 @@ fn laws(page: &str) -> String {
         for plot in growth::plots(&View::new(&all), dimension, &exhibit.figures()) {
             table.row(vec![exhibit.title.clone(), plot.title, plot.caption]);
         }
+    }
+    markdown(&table)
+}
+
+/// How the figures of a long run differ between its halves.
+fn drift(name: &str) -> String {
+    let mut table = Table::new(&["Figure", "Drift"]);
+    for plot in minutes::plots(&View::new(&collection(name))) {
+        table.row(vec![plot.title, plot.caption]);
     }
     markdown(&table)
 }

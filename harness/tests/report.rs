@@ -169,24 +169,29 @@ fn the_report_of_a_sweep_has_curves_over_the_cluster_size() {
     succeeded(finished);
 }
 
-/// The picture of README.md. With SYNOD_WRITE=1 it is drawn again.
+/// The pictures of README.md and of docs/fairness.md. With SYNOD_WRITE=1 they are drawn again.
 #[test]
 fn the_readme_shows_what_the_report_draws() {
-    let directory = directory();
-    let page = directory.path().join("report.html");
-    let compared = published("headline");
-    succeeded(run(&["report", text(&compared), "--out", text(&page)]));
-    let drawn = directory.path().join("plots/throughput.svg");
-    let drawn = std::fs::read_to_string(drawn).expect("drawn");
-    let shown = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/comparison.svg");
-    if std::env::var_os("SYNOD_WRITE").is_some() {
-        std::fs::write(&shown, &drawn).expect("written");
+    for (result, plot, picture) in [
+        ("headline", "throughput", "comparison"),
+        ("saturation", "p50-latency-against-throughput", "saturation"),
+    ] {
+        let directory = directory();
+        let page = directory.path().join("report.html");
+        let compared = published(result);
+        succeeded(run(&["report", text(&compared), "--out", text(&page)]));
+        let drawn = directory.path().join(format!("plots/{plot}.svg"));
+        let drawn = std::fs::read_to_string(drawn).expect("drawn");
+        let shown = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../docs/{picture}.svg"));
+        if std::env::var_os("SYNOD_WRITE").is_some() {
+            std::fs::write(&shown, &drawn).expect("written");
+        }
+        let shown = std::fs::read_to_string(shown).expect("shown");
+        assert!(
+            shown == drawn,
+            "docs/{picture}.svg is another one: SYNOD_WRITE=1 cargo test -p synod-harness --test cli readme"
+        );
     }
-    let shown = std::fs::read_to_string(shown).expect("shown");
-    assert!(
-        shown == drawn,
-        "docs/comparison.svg is another one: SYNOD_WRITE=1 cargo test -p synod-harness --test cli readme"
-    );
 }
 
 #[test]

@@ -65,7 +65,9 @@ fn published_runs_are_read() {
         }
         // With its timeline and its latencies.
         let run = RunFolder::read(&folder).unwrap().expect("a run");
-        assert!(run.timeline.is_some() && run.latencies.is_some());
+        // A long run is published with its minutes instead.
+        let has_series = run.timeline.is_some() && run.latencies.is_some();
+        assert!(has_series || run.result.minutes.len() > 5);
         let result: RunResult = read(&path, 1..=run_result::SCHEMA_VERSION);
         assert!(
             result.system.known().is_some()
