@@ -29,8 +29,8 @@ pub struct Persist {
 const RECORD_OVERHEAD_BYTES: u64 = 64;
 
 impl Persist {
-    /// After recovery, everything in the WAL is durable.
-    pub fn new(last: Lsn, unsynced_bytes_max: usize) -> Persist {
+    /// After recovery, everything in the WAL is durable. It pads each write to a multiple of `block_bytes`.
+    pub fn new(last: Lsn, unsynced_bytes_max: usize, block_bytes: u64) -> Persist {
         Persist {
             appended: last,
             durable: last,
@@ -39,16 +39,7 @@ impl Persist {
             unsynced_bytes: 0,
             unsynced_bytes_max,
             appended_bytes: 0,
-            block_bytes: 1,
-        }
-    }
-
-    /// The same for a WAL that pads each write to a multiple of `block_bytes`.
-    #[must_use]
-    pub fn with_blocks(self, block_bytes: u64) -> Persist {
-        Persist {
             block_bytes,
-            ..self
         }
     }
 

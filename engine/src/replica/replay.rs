@@ -203,8 +203,8 @@ impl Replay {
         }
         // A snapshot newer than the one this replica started from could not be restored.
         let usable = complete.partition_point(|snapshot| snapshot.slot <= self.covers);
-        let persist = Persist::new(disk.last, self.config.limits.unsynced_bytes_max)
-            .with_blocks(self.config.block_bytes);
+        let unsynced_bytes_max = self.config.limits.unsynced_bytes_max;
+        let persist = Persist::new(disk.last, unsynced_bytes_max, self.config.block_bytes);
         let found = Found {
             complete: &complete[..usable],
             segments: &disk.segments,

@@ -76,7 +76,7 @@ proptest! {
         events in proptest::collection::vec((event(), 0u64..80), 0..40),
     ) {
         let value = Value::from(vec![0; UNSYNCED_BYTES_MAX / 2]);
-        let mut persist = Persist::new(Lsn(start), UNSYNCED_BYTES_MAX);
+        let mut persist = Persist::new(Lsn(start), UNSYNCED_BYTES_MAX, 1);
         let mut out = Output::default();
         // The oracle: the bytes of each record, how many are durable, and when the disk last did or got something.
         let mut bytes_of: Vec<usize> = Vec::new();
@@ -122,7 +122,7 @@ proptest! {
 fn two_halves_fill_it_and_a_byte_less_does_not() {
     let half = UNSYNCED_BYTES_MAX / 2 - UNSYNCED_RECORD_BYTES;
     for (bytes, room) in [(half, false), (half - 1, true)] {
-        let mut persist = Persist::new(Lsn::ZERO, UNSYNCED_BYTES_MAX);
+        let mut persist = Persist::new(Lsn::ZERO, UNSYNCED_BYTES_MAX, 1);
         let mut out = Output::default();
         for bytes in [half, bytes] {
             let value = Value::from(vec![0; bytes]);
@@ -139,10 +139,10 @@ fn two_halves_fill_it_and_a_byte_less_does_not() {
     }
 }
 
-/// Without the padding, a log with one small command in each sync grew to fifteen times its limit.
+/// Without the padding, a log with one small command in each sync grew far beyond its limit.
 #[test]
 fn the_padding_of_each_write_counts_as_log() {
-    let mut persist = Persist::new(Lsn::ZERO, UNSYNCED_BYTES_MAX).with_blocks(4_096);
+    let mut persist = Persist::new(Lsn::ZERO, UNSYNCED_BYTES_MAX, 4_096);
     let mut write = |records: usize| {
         let mut last = persist.durable();
         for _ in 0..records {
@@ -161,14 +161,14 @@ fn the_padding_of_each_write_counts_as_log() {
 #[test]
 #[should_panic(expected = "durable went back")]
 fn durable_never_goes_back() {
-    let mut persist = Persist::new(Lsn(5), 1);
+    let mut persist = Persist::new(Lsn(5), 1, 1);
     persist.advance(Time(0), Lsn(4));
 }
 
 #[test]
 #[should_panic(expected = "was appended")]
 fn nothing_is_durable_that_was_not_appended() {
-    let mut persist = Persist::new(Lsn(5), 1);
+    let mut persist = Persist::new(Lsn(5), 1, 1);
     persist.advance(Time(0), Lsn(6));
 }
 

@@ -63,9 +63,8 @@ fn published_runs_are_read() {
             assert_eq!(rows.unwrap().len() as u64, result.timeline.intervals);
             continue;
         }
-        // With its timeline and its latencies.
+        // With its timeline and its latencies, or, if it is long, with its minutes instead.
         let run = RunFolder::read(&folder).unwrap().expect("a run");
-        // A long run is published with its minutes instead.
         let has_series = run.timeline.is_some() && run.latencies.is_some();
         assert!(has_series || run.result.minutes.len() > 5);
         let result: RunResult = read(&path, 1..=run_result::SCHEMA_VERSION);
