@@ -279,6 +279,8 @@ fn laws(page: &str) -> String {
         };
         let all = together(&folder(""), &exhibit.results).unwrap();
         for plot in growth::plots(&View::new(&all), dimension, &exhibit.figures()) {
+            // A result with other conditions would be left out in silence.
+            assert_eq!(plot.table.rows.len(), all.cells.len(), "{}", plot.title);
             table.row(vec![exhibit.title.clone(), plot.title, plot.caption]);
         }
     }

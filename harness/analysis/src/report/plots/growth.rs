@@ -71,11 +71,16 @@ fn rest(entry: &Entry<'_>, dimension: Dimension) -> [String; 6] {
         (Dimension::RoundTrip, Some(run)) => run.result.disturbances().join(", "),
         _ => entry.conditions.faults.clone(),
     };
+    let length = match dimension {
+        // A longer round trip needs a longer run for as many commands.
+        Dimension::Duration | Dimension::RoundTrip => String::new(),
+        _ => format!("{} s", cell.seconds),
+    };
     [
         load,
         unless(Dimension::Replicas, replicas_label(cell.replicas)),
         unless(Dimension::Payload, format!("{} B", cell.payload_bytes)),
-        unless(Dimension::Duration, format!("{} s", cell.seconds)),
+        length,
         entry.conditions.state_machine.clone(),
         surroundings,
     ]
