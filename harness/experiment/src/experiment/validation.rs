@@ -130,7 +130,7 @@ impl Experiment {
         if each > SESSION_OUTSTANDING_MAX || bytes > OUTSTANDING_BYTES_MAX as u64 {
             return Err(usage(format!(
                 "{} {outstanding}: too many commands of {} bytes for {}, each of which may have {} commands and {} bytes in \
-                 flight; raise {}",
+                 flight; lower it, or raise {}",
                 self.written_in.name("--outstanding", "outstanding ="),
                 self.payload_bytes,
                 counted(u64::from(clients), "client"),
