@@ -270,6 +270,9 @@ fn far_replicas_are_far() {
         "3-az",
     ]);
     let Some(result) = result else { return };
+    // Its replicas have process ids of another namespace.
+    let memory = &result["minutes"][0]["replicas"][0]["memory_bytes"];
+    assert!(memory.as_u64() > Some(1 << 20), "{memory}");
     let links = result["link_report"]["links"].as_array().expect("a list");
     assert!(
         links
@@ -416,4 +419,14 @@ fn a_long_run_is_checked_from_its_snapshots_on() {
         result["minutes"][0]["replicas"].as_array().map(Vec::len),
         Some(3)
     );
+}
+
+/// These commands alone are too few for a snapshot. The blocks that their syncs fill are not, unless the disk is very slow.
+#[test]
+fn the_padding_of_a_light_load_makes_snapshots_due() {
+    let flags = "--rate 200 --payload 16 --snapshot-distance 1048576 --seconds 3 --warmup 0";
+    let result = clean(&flags.split(' ').collect::<Vec<_>>());
+    let count = |name: &str| result["replica_counters"][name].as_u64().expect(name);
+    let (snapshots, syncs) = (count("snapshots_taken"), count("wal_syncs"));
+    assert!(snapshots > 0 || syncs < 3 * 200, "{syncs} syncs");
 }

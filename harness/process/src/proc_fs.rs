@@ -57,6 +57,21 @@ pub fn descends_from(processes: &BTreeMap<i32, Stat>, id: i32, ancestor: i32) ->
     line.take(processes.len() + 1).any(|id| id == ancestor)
 }
 
+/// Our id of the process below this one that knows itself as `own_id`. These differ if it is in another namespace, and then it
+/// is preferred to one that has this id in ours.
+pub fn descendant_known_as(own_id: u32) -> Option<u32> {
+    let (processes, us) = (all_processes(), std::process::id() as i32);
+    let ours = processes
+        .keys()
+        .filter(|id| descends_from(&processes, **id, us));
+    let found = ours.filter_map(|id| {
+        let status = std::fs::read_to_string(format!("/proc/{id}/status")).ok()?;
+        let ids: Vec<&str> = value(&status, "NSpid")?.split_whitespace().collect();
+        (ids.last()?.parse() == Ok(own_id)).then_some((ids.len(), *id as u32))
+    });
+    found.max().map(|(_, id)| id)
+}
+
 /// The value of the first line `NAME: VALUE`, as in `/proc/PID/status`, `/proc/PID/io` and `/proc/cpuinfo`.
 pub fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     text.lines().find_map(|line| {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use synod_engine::ids::ReplicaId;
-use synod_process::usage;
+use synod_process::{proc_fs, usage};
 use synod_records::load_result::LoadMinute;
 use synod_records::minute::{Minute, Taken};
 use synod_storage::format::LOCK_FILE;
@@ -21,6 +21,8 @@ const BLOCK_BYTES: u64 = 512;
 const SECONDS_PER_MINUTE: u64 = 60;
 
 type Samples = Vec<BTreeMap<ReplicaId, Taken>>;
+/// Our id of each process, by the one that it has in its own namespace. Finding it takes a look at all processes.
+type ProcessIds = BTreeMap<u32, Option<u32>>;
 
 /// Looks at the replicas from outside, so that it goes on whatever is done to them. Ends when it is dropped.
 pub struct Watch {
@@ -58,6 +60,7 @@ impl Drop for Watch {
 async fn follow(directories: Vec<(ReplicaId, PathBuf)>, samples: Arc<Mutex<Samples>>) {
     let started = Instant::now();
     let mut ticks = tokio::time::interval(SAMPLE_EVERY);
+    let mut ids = ProcessIds::new();
     loop {
         ticks.tick().await;
         let minute = (started.elapsed().as_secs() / SECONDS_PER_MINUTE) as usize;
@@ -66,7 +69,7 @@ async fn follow(directories: Vec<(ReplicaId, PathBuf)>, samples: Arc<Mutex<Sampl
             samples.resize(minute + 1, BTreeMap::new());
         }
         for (id, directory) in &directories {
-            note(&mut samples[minute], *id, look(*id, directory));
+            note(&mut samples[minute], *id, look(*id, directory, &mut ids));
         }
     }
 }
@@ -77,10 +80,12 @@ fn note(minute: &mut BTreeMap<ReplicaId, Taken>, id: ReplicaId, now: Taken) {
     most.disk_bytes = most.disk_bytes.max(now.disk_bytes);
 }
 
-/// The lock of a data directory names the process that has it.
-fn look(id: ReplicaId, directory: &Path) -> Taken {
+/// The lock of a data directory names the process that has it. On an emulated network, that name is of another namespace.
+fn look(id: ReplicaId, directory: &Path, ids: &mut ProcessIds) -> Taken {
     let process = std::fs::read_to_string(directory.join(LOCK_FILE)).ok();
     let process = process.and_then(|pid| pid.trim().parse().ok());
+    let find = |pid: &u32| proc_fs::descendant_known_as(*pid);
+    let process = process.and_then(|pid| *ids.entry(pid).or_insert_with_key(find));
     Taken {
         replica: id.0,
         memory_bytes: process.and_then(usage::memory_bytes).unwrap_or(0),
@@ -105,11 +110,14 @@ mod tests {
     fn a_process_is_found_by_the_lock_of_its_directory() {
         let directory = tempfile::tempdir().unwrap();
         let id = ReplicaId(3);
-        assert_eq!(look(id, directory.path()).memory_bytes, 0);
+        assert_eq!(
+            look(id, directory.path(), &mut ProcessIds::new()).memory_bytes,
+            0
+        );
         let pid = format!("{}\n", std::process::id());
         std::fs::write(directory.path().join(LOCK_FILE), pid).unwrap();
         std::fs::write(directory.path().join("file"), vec![1; 1 << 20]).unwrap();
-        let taken = look(id, directory.path());
+        let taken = look(id, directory.path(), &mut ProcessIds::new());
         assert!(taken.memory_bytes > 100_000, "{taken:?}");
         assert!(taken.disk_bytes >= 1 << 20, "{taken:?}");
         assert_eq!(taken.replica, 3);
