@@ -60,7 +60,8 @@ class Runs:
             command += ["--programs", self.arguments.programs]
         result = self.call(command, seconds)
         self.failures += result["problems"]
-        self.last = result
+        # A run that is confined to one core names another machine than the rest of its table.
+        self.last = self.last if self.prefix else result
         return result
 
     def several(self, flags, subjects=(SYNOD,), **times):
