@@ -117,6 +117,14 @@ fn a_crash_of_all_replicas_loses_nothing() {
 }
 
 #[test]
+fn replicas_that_receive_without_io_uring_replace_a_killed_leader_and_take_it_back() {
+    let load = ["--seconds", "3", "--warmup", "0", "--outstanding", "64"];
+    let fault = ["--fault", "kill leader at 1s for 10ms"];
+    let result = clean(&[&["--driver", "own"][..], &load, &fault].concat());
+    assert!(result["elections"].as_u64() >= Some(1));
+}
+
+#[test]
 fn what_clients_saw_through_a_failover_is_linearizable_and_answered_as_the_replay_does() {
     let result = clean(&[
         "--seconds",

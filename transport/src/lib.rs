@@ -81,7 +81,7 @@ pub use client::{Client, ClientConfig, ClientCounters, ClientError};
 pub use clock::Clock;
 #[doc(hidden)]
 pub use driver::DetachedEndpoint;
-pub use driver::DirectNetwork;
+pub use driver::{DirectNetwork, Woken};
 pub use endpoint::CONNECTION_BYTES_MAX;
 pub use first_packets::{FirstPackets, Flood};
 #[doc(hidden)]

@@ -40,7 +40,7 @@ synod_engine::define_metrics! {
     LINK_ROUND_TRIP_MAX_US: Gauge, Microseconds;
     /// Packets sent on the current connections to peers.
     LINK_SENT_PACKETS: Counter, Packets;
-    /// System calls that sent these packets, several at a time.
+    /// Trains in which these packets were passed to the kernel, several at a time.
     LINK_SENT_TRAINS: Counter, Times;
     /// Packets received on the current connections to peers.
     LINK_RECEIVED_PACKETS: Counter, Packets;

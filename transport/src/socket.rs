@@ -5,6 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
@@ -12,10 +13,13 @@ use rustix::net::sockopt;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::gso::{GSO_BYTES_MAX, GsoBatches, packets_of};
-use crate::socket_counters::SocketCounters;
+use crate::socket_counters::{SocketCounters, packets_in};
 
 /// The size of the kernel's buffer in each direction. The default of 208 KiB loses packets at full rate.
 pub const SOCKET_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+/// A port that is in use is tried for half a second.
+const BIND_ATTEMPTS: u32 = 100;
+const BIND_AGAIN: Duration = Duration::from_millis(5);
 
 /// Limits how many packets quinn sends at once. Quinn combines 10 packets of any size. Beyond 65,507 bytes the kernel
 /// returns EMSGSIZE, which quinn-udp treats like a lost packet, so that throughput would collapse with an MTU above
@@ -44,8 +48,8 @@ impl GsoSocket {
 
     fn send(&self, transmit: &Transmit) -> io::Result<()> {
         self.inner.try_send(transmit)?;
-        let bytes = transmit.contents.len();
-        self.counters.note_sent(bytes, transmit.segment_size);
+        let packets = packets_in(transmit.contents.len(), transmit.segment_size);
+        self.counters.note_sent(packets);
         Ok(())
     }
 }
@@ -57,8 +61,22 @@ pub fn bind(listen: SocketAddr) -> io::Result<UdpSocket> {
         tracing::info!("{note}");
     }
     socket.set_nonblocking(true)?;
-    socket.bind(&SockAddr::from(listen))?;
+    bind_patiently(&socket, listen)?;
     Ok(socket.into())
+}
+
+/// A process that was killed keeps its port until the kernel has ended its io_uring, which it does some milliseconds later.
+fn bind_patiently(socket: &Socket, listen: SocketAddr) -> io::Result<()> {
+    let address = SockAddr::from(listen);
+    for _ in 1..BIND_ATTEMPTS {
+        match socket.bind(&address) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                std::thread::sleep(BIND_AGAIN)
+            }
+            bound => return bound,
+        }
+    }
+    socket.bind(&address)
 }
 
 /// What this machine should allow to a socket and does not, with the remedy.
@@ -79,7 +97,7 @@ fn open_large(listen: SocketAddr) -> io::Result<Socket> {
 
 /// Fails if another process is listening on this address, or if it does not belong to this machine.
 pub fn expect_free(listen: SocketAddr) -> io::Result<()> {
-    open(listen)?.bind(&SockAddr::from(listen))
+    bind_patiently(&open(listen)?, listen)
 }
 
 /// `[::]` covers both families, regardless of net.ipv6.bindv6only.
@@ -139,8 +157,8 @@ impl AsyncUdpSocket for GsoSocket {
         let received = self.inner.poll_recv(cx, bufs, meta);
         if let Poll::Ready(Ok(count)) = &received {
             let trains = meta.iter().take(*count);
-            self.counters
-                .note_received(trains.map(|train| (train.len, train.stride)));
+            let packets = trains.map(|train| packets_in(train.len, Some(train.stride)));
+            self.counters.note_received(packets.sum());
         }
         received
     }
@@ -168,9 +186,20 @@ impl AsyncUdpSocket for GsoSocket {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
+
+    #[test]
+    fn a_port_is_waited_for_but_not_for_ever() {
+        let former = UdpSocket::bind("127.0.0.77:0").expect("a free port");
+        let listen = former.local_addr().expect("bound");
+        let refused = expect_free(listen).expect_err("it is in use");
+        assert_eq!(refused.kind(), io::ErrorKind::AddrInUse);
+        std::thread::spawn(move || {
+            std::thread::sleep(4 * BIND_AGAIN);
+            drop(former);
+        });
+        bind(listen).expect("it has become free");
+    }
 
     #[test]
     #[ignore = "needs IPv6; see CONTRIBUTING.md"]

@@ -14,17 +14,16 @@ pub struct SocketCounters {
 }
 
 impl SocketCounters {
-    /// One system call sent `bytes` in packets of `packet_bytes`.
-    pub fn note_sent(&self, bytes: usize, packet_bytes: Option<usize>) {
+    /// One system call sent so many packets.
+    pub fn note_sent(&self, packets: u64) {
         self.sends.add(1);
-        self.sent_packets.add(packets(bytes, packet_bytes));
+        self.sent_packets.add(packets);
     }
 
-    /// One system call received trains, each given by its size and that of its packets.
-    pub fn note_received(&self, trains: impl Iterator<Item = (usize, usize)>) {
+    /// So many packets were received at once.
+    pub fn note_received(&self, packets: u64) {
         self.receives.add(1);
-        let received = trains.map(|(bytes, packet_bytes)| packets(bytes, Some(packet_bytes)));
-        self.received_packets.add(received.sum());
+        self.received_packets.add(packets);
     }
 
     pub fn report_metrics(&self, report: &mut Report<'_>) {
@@ -35,6 +34,7 @@ impl SocketCounters {
     }
 }
 
-fn packets(bytes: usize, packet_bytes: Option<usize>) -> u64 {
+/// The number of packets in a train.
+pub fn packets_in(bytes: usize, packet_bytes: Option<usize>) -> u64 {
     packet_bytes.map_or(1, |each| bytes.div_ceil(each.max(1)) as u64)
 }

@@ -19,24 +19,24 @@ const ROOM: u64 = 16;
 /// One in four was in vain while others compiled.
 const ATTEMPTS: usize = 10;
 
-/// Packets and system calls for a long frame.
+/// The packets of a long frame, and how many of them were handled at once.
 struct Traffic {
     sent_packets: u64,
-    sends: u64,
+    sent_trains: u64,
     received_packets: u64,
     receives: u64,
 }
 
 impl Traffic {
     fn expect_one_by_one(&self) {
-        assert_eq!(self.sent_packets, self.sends);
+        assert_eq!(self.sent_packets, self.sent_trains);
         let (packets, calls) = (self.received_packets, self.receives);
         assert!(packets <= ROOM * calls, "{packets} packets, {calls} calls");
     }
 
     /// Whether more packets were sent and received at once than is possible one by one.
     fn is_in_trains(&self) -> bool {
-        self.sent_packets > 5 * self.sends && self.received_packets > ROOM * self.receives
+        self.sent_packets > 5 * self.sent_trains && self.received_packets > ROOM * self.receives
     }
 }
 
@@ -53,8 +53,8 @@ async fn traffic(limits: Limits) -> Traffic {
     let whole = |arrival: &Arrival| matches!(arrival, Arrival::Peer { frame, .. } if frame.len() >= FRAME_BYTES);
     receive(&mut inbox, |arrivals| arrivals.iter().any(whole)).await;
     Traffic {
-        sent_packets: counter(&one, metrics::UDP_SENT_PACKETS),
-        sends: counter(&one, metrics::UDP_SENDS),
+        sent_packets: counter(&one, metrics::LINK_SENT_PACKETS),
+        sent_trains: counter(&one, metrics::LINK_SENT_TRAINS),
         received_packets: counter(&two, metrics::UDP_RECEIVED_PACKETS),
         receives: counter(&two, metrics::UDP_RECEIVES),
     }

@@ -149,8 +149,10 @@ pub enum BackendChoice {
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 #[serde(rename_all = "lowercase")]
 pub enum DriverChoice {
-    /// The event loop of the replica itself, which sends and receives datagrams
+    /// The event loop of the replica itself, through io_uring where the kernel allows it, otherwise like own
     #[default]
+    Uring,
+    /// The event loop of the replica itself, with recvmmsg and sendmmsg
     Own,
     /// The tasks of the quinn library, which pass frames to the event loop
     Quinn,

@@ -3,13 +3,14 @@
 //! A turn takes in everything that has arrived, has the replica act on it, and sends the results. Then the thread sleeps,
 //! once, until there is a datagram, the disk has finished something, or the replica's deadline comes.
 
-use std::os::fd::{AsFd, OwnedFd};
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Instant;
 
 use anyhow::Context;
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use rustix::event::{EventfdFlags, eventfd};
 use synod_engine::seams::Arrival;
 use tokio::sync::oneshot;
 
@@ -22,11 +23,15 @@ pub trait DirectNode: Node {
     /// Appends what has arrived to `arrivals`. Fails if nothing will ever arrive again.
     fn receive(&mut self, is_readable: bool, arrivals: &mut Vec<Arrival>) -> anyhow::Result<()>;
 
-    /// When to call [`DirectNode::receive`] at the latest.
-    fn network_deadline(&self) -> Option<Instant>;
+    /// Sleeps until [`DirectNode::receive`] has something to do, one of the events is readable, or `until` has come.
+    fn sleep(
+        &mut self,
+        until: Instant,
+        events: [Option<BorrowedFd<'_>>; 2],
+    ) -> io::Result<synod_transport::Woken>;
 
     /// Whether [`DirectNode::receive`] would find something.
-    fn has_datagrams(&self) -> bool;
+    fn has_datagrams(&mut self) -> bool;
 
     /// Sends what is due, outside a turn.
     fn send(&mut self);
@@ -42,7 +47,6 @@ const END: u64 = 2;
 /// A replica and what its thread sleeps on.
 pub struct DirectLoop<N> {
     node: N,
-    socket: OwnedFd,
     wal_event: OwnedFd,
     idle_spin: IdleSpin,
     clock: Clock,
@@ -51,14 +55,13 @@ pub struct DirectLoop<N> {
 impl<N: DirectNode + Send + 'static> DirectLoop<N> {
     /// Opens a replica. `open` is given its clock.
     pub fn open(
-        open: impl FnOnce(Clock) -> anyhow::Result<Opened<N, OwnedFd>>,
+        open: impl FnOnce(Clock) -> anyhow::Result<Opened<N, ()>>,
     ) -> anyhow::Result<DirectLoop<N>> {
         catch_signals()?;
         let clock = Clock::start();
         let opened = open(clock)?;
         Ok(DirectLoop {
             node: opened.node,
-            socket: opened.source,
             wal_event: opened.wal_event,
             idle_spin: IdleSpin::new(opened.idle_spin),
             clock,
@@ -130,29 +133,20 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
     }
 
     /// Sleeps until there is something to do.
-    fn sleep(&self, stop: &OwnedFd) -> anyhow::Result<Woken> {
-        let mut until = self.clock.instant_at(self.node.deadline());
-        if let Some(deadline) = self.node.network_deadline() {
-            until = until.min(deadline);
-        }
-        let wait = until.saturating_duration_since(Instant::now());
-        let wait = Timespec::try_from(wait).ok();
-        let readable = |fd| PollFd::from_borrowed_fd(fd, PollFlags::IN);
-        let mut ready = [&self.socket, stop, &self.wal_event].map(|fd| readable(fd.as_fd()));
+    fn sleep(&mut self, stop: &OwnedFd) -> anyhow::Result<Woken> {
+        let until = self.clock.instant_at(self.node.deadline());
         // To be woken costs more than what a leader has to do when its own disk is the first to have finished.
         let awaits_disk = self.node.awaits_disk();
-        let sources = if awaits_disk { 3 } else { 2 };
-        match poll(&mut ready[..sources], wait.as_ref()) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(error) => return Err(error).context("the replica cannot wait for its socket"),
-        }
-        let [socket, stop, wal_event] = ready.map(|fd| !fd.revents().is_empty());
+        let disk = awaits_disk.then(|| self.wal_event.as_fd());
+        let woken = self.node.sleep(until, [Some(stop.as_fd()), disk]);
+        let woken = woken.context("the replica cannot wait for its socket")?;
+        let [stop, wal_event] = woken.by_events;
         if wal_event || !awaits_disk {
             // Only resets it: each turn looks for what the disk has finished.
             let _ = rustix::io::read(&self.wal_event, &mut [0; 8]);
         }
         Ok(Woken {
-            by_datagrams: socket,
+            by_datagrams: woken.by_datagrams,
             otherwise: wal_event,
             to_stop: stop,
         })
@@ -233,6 +227,7 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
+    use rustix::event::{PollFd, PollFlags, poll};
     use synod_engine::ids::{ReplicaId, Time};
 
     use super::*;
@@ -279,11 +274,22 @@ mod tests {
             Ok(())
         }
 
-        fn network_deadline(&self) -> Option<Instant> {
-            None
+        fn sleep(
+            &mut self,
+            _until: Instant,
+            [stop, _]: [Option<BorrowedFd<'_>>; 2],
+        ) -> io::Result<synod_transport::Woken> {
+            let sources = [self.socket.as_fd(), stop.expect("it is always watched")];
+            let mut sources = sources.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+            poll(&mut sources, None)?;
+            let [socket, stop] = sources.map(|source| !source.revents().is_empty());
+            Ok(synod_transport::Woken {
+                by_datagrams: socket,
+                by_events: [stop, false],
+            })
         }
 
-        fn has_datagrams(&self) -> bool {
+        fn has_datagrams(&mut self) -> bool {
             false
         }
 
@@ -299,16 +305,14 @@ mod tests {
     #[test]
     fn the_engine_has_a_turn_when_something_for_it_has_arrived() {
         let (socket, network) = UnixStream::pair().expect("a pair of sockets");
-        let socket = OwnedFd::from(socket);
         let (turns, sends) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
         let node = Counting {
-            socket: socket.try_clone().expect("another handle"),
+            socket: socket.into(),
             turns: Arc::clone(&turns),
             sends: Arc::clone(&sends),
         };
         let _running = Running::start(DirectLoop {
             node,
-            socket,
             wal_event: eventfd(0, EventfdFlags::NONBLOCK).expect("an event"),
             idle_spin: IdleSpin::new(Duration::ZERO),
             clock: Clock::start(),

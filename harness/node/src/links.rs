@@ -1,10 +1,9 @@
 //! The links of a replica to its peers and clients, by either driver of the transport.
 
-use std::os::fd::{AsFd, OwnedFd};
-
 use synod_process::failure::usage;
 use synod_transport::{DirectNetwork, Inbox, Limits, QuicNetwork};
 
+use crate::choices::DriverChoice;
 use crate::member::Links;
 use crate::replica_config::ReplicaConfig;
 use crate::{certificate_watch, listener};
@@ -14,13 +13,20 @@ pub fn start_tasks(config: &ReplicaConfig) -> anyhow::Result<(QuicNetwork, Inbox
     listener::listen(config, Limits::default())
 }
 
-/// Binds the port of a replica, whose event loop receives and sends. It sleeps until the socket is readable.
-pub fn open_direct(config: &ReplicaConfig) -> anyhow::Result<(DirectNetwork, OwnedFd)> {
+/// Binds the port of a replica, whose event loop receives and sends.
+pub fn open_direct(config: &ReplicaConfig) -> anyhow::Result<DirectNetwork> {
     let transport = listener::transport_config(config, Limits::default())?;
-    let network = DirectNetwork::new(&transport).map_err(usage)?;
+    let mut network = DirectNetwork::new(&transport).map_err(usage)?;
+    if config.file.transport.driver.unwrap_or_default() == DriverChoice::Uring
+        && let Err(error) = network.use_ring()
+    {
+        tracing::warn!(
+            "the network works without io_uring, which needs Linux 6.0 and must be allowed (kernel.io_uring_disabled, seccomp): \
+             {error}"
+        );
+    }
     certificate_watch::start(config.file.certificates.clone(), network.renewal())?;
-    let socket = network.as_fd().try_clone_to_owned()?;
-    Ok((network, socket))
+    Ok(network)
 }
 
 impl Links for QuicNetwork {

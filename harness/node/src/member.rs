@@ -1,5 +1,7 @@
 //! Engine, storage and transport joined: what the event loop turns.
 
+use std::io;
+use std::os::fd::BorrowedFd;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -17,7 +19,7 @@ use synod_process::failure::usage;
 use synod_process::log;
 use synod_process::random::random_u64;
 use synod_storage::{DataDirectory, FileSnapshots, FileWal, OpenReport, OperatorLog, Replayed};
-use synod_transport::DirectNetwork;
+use synod_transport::{DirectNetwork, Woken};
 
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
@@ -277,12 +279,12 @@ impl<M: StateMachine> DirectNode for Member<DirectNetwork, M> {
         received.context("the UDP socket failed: no peer and no client can be reached any more")
     }
 
-    fn network_deadline(&self) -> Option<Instant> {
-        self.driver.network().deadline()
+    fn sleep(&mut self, until: Instant, events: [Option<BorrowedFd<'_>>; 2]) -> io::Result<Woken> {
+        self.driver.network_mut().sleep(until, events)
     }
 
-    fn has_datagrams(&self) -> bool {
-        self.driver.network().has_arrived()
+    fn has_datagrams(&mut self) -> bool {
+        self.driver.network_mut().has_arrived()
     }
 
     fn send(&mut self) {

@@ -77,12 +77,14 @@ impl<M: StateMachine + Send + 'static> Replica<M> {
                 summary = member::summary(config, &report);
                 Ok(opened)
             })?)),
-            DriverChoice::Own => Loop::Own(Box::new(DirectLoop::open(|clock| {
-                let links = || links::open_direct(config);
-                let (opened, report) = member::open(clock, config, machine, links)?;
-                summary = member::summary(config, &report);
-                Ok(opened)
-            })?)),
+            DriverChoice::Own | DriverChoice::Uring => {
+                Loop::Own(Box::new(DirectLoop::open(|clock| {
+                    let links = || Ok((links::open_direct(config)?, ()));
+                    let (opened, report) = member::open(clock, config, machine, links)?;
+                    summary = member::summary(config, &report);
+                    Ok(opened)
+                })?))
+            }
         };
         Ok(Replica {
             event_loop,

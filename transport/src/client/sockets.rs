@@ -221,10 +221,10 @@ impl Sockets {
     }
 
     /// Waits until something has arrived.
-    pub async fn readable(&self) {
-        std::future::poll_fn(|context| {
+    pub async fn readable(&mut self) {
+        std::future::poll_fn(move |context| {
             let mut ready = Poll::Pending;
-            for socket in self.all.iter().flatten() {
+            for socket in self.all.iter_mut().flatten() {
                 if socket.readiness.poll_recv_ready(context).is_ready() {
                     ready = Poll::Ready(());
                 }

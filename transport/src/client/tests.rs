@@ -20,7 +20,7 @@ use super::shared::Shared;
 use crate::counters::Counters;
 use crate::driver::endpoint::{Endpoint, Received};
 use crate::driver::streams::OutStream;
-use crate::driver::trains::Trains;
+use crate::driver::trains::{Train, Trains};
 use crate::paths::Paths;
 use crate::terms::Terms;
 use crate::total::Total;
@@ -223,12 +223,13 @@ impl World {
             let transmit = self.replica.transmit(&mut buffer);
             let has_ended = transmit.is_none();
             let leaves = transmit.is_some_and(|transmit| trains.add(transmit, buffer, 64));
-            while (leaves || has_ended)
-                && let Some(train) = trains.take()
-            {
-                self.sends += 1;
-                let (sent, bytes) = (self.busy_until, &train.contents[..train.transmit.size]);
-                self.carry(false, sent, train.transmit.segment_size, bytes);
+            if leaves || has_ended {
+                self.sends += u64::from(!trains.first().is_empty());
+                for Train { transmit, contents } in trains.first() {
+                    let bytes = &contents[..transmit.size];
+                    self.carry(false, self.busy_until, transmit.segment_size, bytes);
+                }
+                trains.remove(u64::MAX);
             }
             if has_ended {
                 return;

@@ -3,6 +3,8 @@
 //! [`endpoint`] has all connections, and opens no socket and reads no clock, so that a simulated network can carry its
 //! datagrams as well. [`DirectNetwork`] gives it a socket.
 
+mod ancillary;
+mod batch;
 mod caller_queue;
 mod client;
 mod clients;
@@ -17,12 +19,14 @@ mod network;
 mod peer;
 mod refusals;
 mod renewals;
+mod ring;
 pub mod socket;
 pub mod streams;
 pub mod trains;
 
 pub use detached::DetachedEndpoint;
 pub use network::DirectNetwork;
+pub use socket::Woken;
 
 #[cfg(test)]
 mod tests;

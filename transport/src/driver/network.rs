@@ -2,12 +2,11 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use synod_engine::ids::{ClientId, ReplicaId, ReplicaSet};
 use synod_engine::metrics::Report;
 use synod_engine::seams::{Arrival, Network};
@@ -15,7 +14,7 @@ use synod_engine::wire::{Frame, Lane};
 
 use super::endpoint::Endpoint;
 use super::renewals::Renewals;
-use super::socket::DatagramSocket;
+use super::socket::{DatagramSocket, EVENTS, Woken};
 use crate::counters::Counters;
 use crate::drops::Drops;
 use crate::handshake::{HandshakeError, Local};
@@ -37,9 +36,8 @@ const LOOKUP_EVERY: Duration = Duration::from_millis(10);
 /// The interval between lookups of the peers that initiate their connections to this replica.
 const EXPECT_AGAIN: Duration = Duration::from_secs(10);
 
-/// Sends frames to peers and clients over QUIC, without any task or thread. The loop that owns it sleeps until
-/// [`DirectNetwork::as_fd`] is readable or [`DirectNetwork::deadline`] has passed, and then calls
-/// [`DirectNetwork::receive`] and [`DirectNetwork::drain`]. All connections are closed when it is dropped.
+/// Sends frames to peers and clients over QUIC, without any task or thread. The loop that owns it calls
+/// [`DirectNetwork::sleep`], and then [`DirectNetwork::receive`] and [`DirectNetwork::drain`]. All connections are closed when it is dropped.
 pub struct DirectNetwork {
     endpoint: Endpoint,
     socket: DatagramSocket,
@@ -110,6 +108,12 @@ impl DirectNetwork {
         })
     }
 
+    /// Receives, sends and sleeps through io_uring from now on. Fails if the kernel is older than 6.0 or refuses io_uring,
+    /// and then everything remains as it was.
+    pub fn use_ring(&mut self) -> io::Result<()> {
+        self.socket.use_ring()
+    }
+
     /// The address on which this replica listens, with the actual port if the configuration contains 0.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
@@ -171,18 +175,25 @@ impl DirectNetwork {
             || (self.endpoint.has_output() && !self.socket.is_blocked())
     }
 
-    /// Whether a datagram has arrived, or something else is to be done at once. This asks the kernel.
-    pub fn has_arrived(&self) -> bool {
-        let now = Timespec {
-            tv_sec: 0,
-            tv_nsec: 0,
-        };
-        let readable = PollFd::new(&self.socket, PollFlags::IN);
-        self.is_busy() || poll(&mut [readable], Some(&now)).is_ok_and(|ready| ready > 0)
+    /// Whether a datagram has arrived, or something else is to be done at once.
+    pub fn has_arrived(&mut self) -> bool {
+        self.is_busy() || self.socket.has_arrived()
+    }
+
+    /// Sleeps until [`DirectNetwork::receive`] has something to do, one of the events is readable, or `until` has come. It
+    /// may end earlier. Each place must have the same event whenever it has one.
+    pub fn sleep(
+        &mut self,
+        until: Instant,
+        events: [Option<BorrowedFd<'_>>; EVENTS],
+    ) -> io::Result<Woken> {
+        let until = self.deadline().map_or(until, |due| due.min(until));
+        let wait = until.saturating_duration_since(Instant::now());
+        self.socket.sleep(wait, events)
     }
 
     /// When to call [`DirectNetwork::receive`] at the latest.
-    pub fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         if self.is_busy() {
             return Some(self.turned_at);
         }
@@ -224,13 +235,7 @@ impl DirectNetwork {
         self.say_farewell();
         // Those that do not answer in time will notice through a timeout.
         while !self.endpoint.is_closed() && Instant::now() < until {
-            let deadline = self.endpoint.deadline().unwrap_or(until).min(until);
-            let wait = deadline.saturating_duration_since(Instant::now());
-            let wait = Timespec::try_from(wait).ok();
-            let readable = PollFd::new(&self.socket, PollFlags::IN);
-            // After an interruption, the loop looks at the time again.
-            let _ = poll(&mut [readable], wait.as_ref());
-            if self.receive(true).is_err() {
+            if self.sleep(until, [None; EVENTS]).is_err() || self.receive(true).is_err() {
                 return;
             }
             self.drain(&mut Vec::new());
@@ -269,12 +274,6 @@ impl DirectNetwork {
             }
             self.look_up_at = [self.look_up_at, next].into_iter().flatten().min();
         }
-    }
-}
-
-impl AsFd for DirectNetwork {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.socket.as_fd()
     }
 }
 

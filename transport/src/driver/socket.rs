@@ -4,34 +4,56 @@ use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use nix::sys::socket::{setsockopt, sockopt};
 use quinn::udp::{self, RecvMeta, UdpSocketState};
 use quinn_proto::{EcnCodepoint, Transmit};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use super::batch::{BatchRoom, Sent};
 use super::endpoint::Received;
 use super::refusals;
-use super::trains::Trains;
+use super::ring::Ring;
+use super::trains::{Train, Trains};
 use crate::socket::bind;
-use crate::socket_counters::SocketCounters;
+use crate::socket_counters::{SocketCounters, packets_in};
 
 /// The maximum size of datagrams that the kernel combines when they are received.
-const TRAIN_BYTES_MAX: usize = 64 * 1024;
+pub const TRAIN_BYTES_MAX: usize = 64 * 1024;
 /// The number of such trains received with one system call.
-const TRAINS: usize = 16;
+pub const TRAINS: usize = 16;
+/// The number of events that may end a sleep, beside datagrams.
+pub const EVENTS: usize = 2;
 
 pub struct DatagramSocket {
     socket: UdpSocket,
     state: UdpSocketState,
-    /// Room for [`TRAINS`] trains.
-    room: Box<[u8]>,
+    calls: Calls,
     /// The kernel may have reports about datagrams that were refused.
     has_reports: bool,
     trains: Trains,
+    batches: BatchRoom,
     /// There was no room for what waits to be sent.
     is_blocked: bool,
     counters: Arc<SocketCounters>,
+}
+
+/// How the kernel is asked.
+enum Calls {
+    /// With `recvmmsg`, `sendmmsg` and `ppoll`. This is room for [`TRAINS`] trains.
+    Plain(Box<[u8]>),
+    Ring(Box<Ring>),
+}
+
+/// What has ended a sleep. If it is nothing, the time has passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Woken {
+    /// Something may have arrived.
+    pub by_datagrams: bool,
+    /// For each of the events, whether it is readable, or has been since the last sleep.
+    pub by_events: [bool; EVENTS],
 }
 
 impl DatagramSocket {
@@ -55,12 +77,19 @@ impl DatagramSocket {
         Ok(DatagramSocket {
             state,
             socket,
-            room: vec![0; TRAINS * TRAIN_BYTES_MAX].into(),
+            calls: Calls::Plain(vec![0; TRAINS * TRAIN_BYTES_MAX].into()),
             has_reports: false,
             trains: Trains::default(),
+            batches: BatchRoom::default(),
             is_blocked: false,
             counters,
         })
+    }
+
+    /// Receives, sends and sleeps through io_uring from now on. If that fails, everything remains as it was.
+    pub fn use_ring(&mut self) -> io::Result<()> {
+        self.calls = Calls::Ring(Box::new(Ring::new(self.socket.as_fd())?));
+        Ok(())
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -83,40 +112,77 @@ impl DatagramSocket {
 
     /// Passes what has arrived to `take`. Returns whether there may be more.
     pub fn receive(&mut self, mut take: impl FnMut(Received)) -> io::Result<bool> {
-        let mut metas = [RecvMeta::default(); TRAINS];
-        let mut room = self.room.chunks_mut(TRAIN_BYTES_MAX);
-        let mut slices: [IoSliceMut; TRAINS] =
-            std::array::from_fn(|_| IoSliceMut::new(room.next().expect("room for every train")));
-        let received = self
-            .state
-            .recv((&self.socket).into(), &mut slices, &mut metas);
-        let count = match received {
-            Ok(count) => count,
+        let mut packets = 0;
+        let count = |received: Received| {
+            packets += packets_in(received.bytes.len(), Some(received.datagram_bytes));
+            take(received);
+        };
+        let more = match &mut self.calls {
+            Calls::Plain(room) => receive_into(room, (&self.socket, &self.state), count),
+            Calls::Ring(ring) => ring.receive(count),
+        };
+        if packets > 0 {
+            self.counters.note_received(packets);
+        }
+        match more {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 // A socket with reports counts as readable.
                 self.has_reports = true;
-                return Ok(false);
+                Ok(false)
             }
             Err(error) if refusals::is_report(&error) => {
                 self.has_reports = true;
-                return Ok(true);
+                Ok(true)
             }
-            Err(error) => return Err(error),
-        };
-        let trains = metas.iter().take(count);
-        self.counters
-            .note_received(trains.map(|train| (train.len, train.stride)));
-        for (meta, slice) in metas.iter().zip(&slices).take(count) {
-            take(Received {
-                from: meta.addr,
-                to: meta.dst_ip,
-                ecn: meta.ecn.map(ecn_in),
-                datagram_bytes: meta.stride,
-                // The bytes are decrypted in place and parts of them are kept, so they need a buffer of their own.
-                bytes: BytesMut::from(&slice[..meta.len]),
+            more => more,
+        }
+    }
+
+    /// Whether [`DatagramSocket::receive`] may find something. Without a ring, this asks the kernel.
+    pub fn has_arrived(&mut self) -> bool {
+        match &mut self.calls {
+            Calls::Ring(ring) => ring.has_arrived(),
+            Calls::Plain(_) => {
+                let woken = self.sleep(Duration::ZERO, [None; EVENTS]);
+                woken.is_ok_and(|woken| woken.by_datagrams)
+            }
+        }
+    }
+
+    /// Sleeps until something has arrived, an event is readable, or `wait` has passed. It may end earlier. Each place must
+    /// have the same event whenever it has one.
+    pub fn sleep(
+        &mut self,
+        wait: Duration,
+        events: [Option<BorrowedFd<'_>>; EVENTS],
+    ) -> io::Result<Woken> {
+        if let Calls::Ring(ring) = &mut self.calls {
+            let by_events = ring.sleep(wait, events)?;
+            return Ok(Woken {
+                by_datagrams: ring.has_arrived(),
+                by_events,
             });
         }
-        Ok(count == TRAINS)
+        let socket = self.socket.as_fd();
+        let mut sources =
+            [socket; 1 + EVENTS].map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+        let mut count = 1;
+        for event in events.into_iter().flatten() {
+            sources[count] = PollFd::from_borrowed_fd(event, PollFlags::IN);
+            count += 1;
+        }
+        match poll(
+            &mut sources[..count],
+            Timespec::try_from(wait).ok().as_ref(),
+        ) {
+            Ok(_) | Err(rustix::io::Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let mut ready = sources.iter().map(|source| !source.revents().is_empty());
+        Ok(Woken {
+            by_datagrams: ready.next() == Some(true),
+            by_events: events.map(|event| event.is_some() && ready.next() == Some(true)),
+        })
     }
 
     /// The kernel has something to say, which [`DatagramSocket::take_refusals`] reads.
@@ -152,14 +218,35 @@ impl DatagramSocket {
     /// Sends everything that was posted, as far as there is room.
     pub fn flush(&mut self) {
         self.is_blocked = false;
-        while let Some(train) = self.trains.take() {
-            if !self.send(&train.transmit, &train.contents) {
-                self.trains.put_back(train);
-                self.is_blocked = true;
-                return;
-            }
-            self.trains.recycle(train.contents);
+        while !self.is_blocked && !self.trains.first().is_empty() {
+            self.send_batch();
         }
+    }
+
+    /// Sends the first trains with one system call, whatever their addresses. Those that fail are tried alone, which finds
+    /// out why.
+    fn send_batch(&mut self) {
+        let trains = self.trains.first();
+        let batch = self.batches.batch(trains);
+        let mut gone = match &mut self.calls {
+            Calls::Plain(_) => batch.send(self.socket.as_fd()),
+            Calls::Ring(ring) => ring.send(&batch),
+        };
+        let mut packets = 0;
+        for (nth, Train { transmit, contents }) in trains.iter().enumerate() {
+            if gone & 1 << nth != 0 {
+                packets += packets_in(transmit.size, transmit.segment_size);
+            } else if !self.is_blocked {
+                // The error may be that of an earlier datagram.
+                self.has_reports = true;
+                self.is_blocked = !self.send_alone(transmit, contents);
+                gone |= Sent::from(!self.is_blocked) << nth;
+            }
+        }
+        if packets > 0 {
+            self.counters.note_sent(packets);
+        }
+        self.trains.remove(gone);
     }
 
     /// Whether something waits for room.
@@ -169,7 +256,7 @@ impl DatagramSocket {
 
     /// Sends datagrams, and returns whether there was room. Datagrams that the kernel refuses for another reason are
     /// lost, as on any network.
-    fn send(&mut self, transmit: &Transmit, buffer: &[u8]) -> bool {
+    fn send_alone(&self, transmit: &Transmit, buffer: &[u8]) -> bool {
         let transmit = udp::Transmit {
             destination: transmit.destination,
             ecn: transmit.ecn.map(ecn_out),
@@ -181,23 +268,38 @@ impl DatagramSocket {
             Ok(()) => true,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => false,
             // The error of an earlier datagram, mostly. An error of this one is logged if it comes again.
-            Err(_) => {
-                self.has_reports = true;
-                self.state.send((&self.socket).into(), &transmit).is_ok()
-            }
+            Err(_) => self.state.send((&self.socket).into(), &transmit).is_ok(),
         };
         if has_room {
-            self.counters
-                .note_sent(transmit.contents.len(), transmit.segment_size);
+            let packets = packets_in(transmit.contents.len(), transmit.segment_size);
+            self.counters.note_sent(packets);
         }
         has_room
     }
 }
 
-impl AsFd for DatagramSocket {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.socket.as_fd()
+/// Passes up to [`TRAINS`] trains to `take`. Returns whether there may be more.
+fn receive_into(
+    room: &mut [u8],
+    (socket, state): (&UdpSocket, &UdpSocketState),
+    mut take: impl FnMut(Received),
+) -> io::Result<bool> {
+    let mut metas = [RecvMeta::default(); TRAINS];
+    let mut room = room.chunks_mut(TRAIN_BYTES_MAX);
+    let mut slices: [IoSliceMut; TRAINS] =
+        std::array::from_fn(|_| IoSliceMut::new(room.next().expect("room for every train")));
+    let count = state.recv(socket.into(), &mut slices, &mut metas)?;
+    for (meta, slice) in metas.iter().zip(&slices).take(count) {
+        take(Received {
+            from: meta.addr,
+            to: meta.dst_ip,
+            ecn: meta.ecn.map(ecn_in),
+            datagram_bytes: meta.stride,
+            // The bytes are decrypted in place and parts of them are kept, so they need a buffer of their own.
+            bytes: BytesMut::from(&slice[..meta.len]),
+        });
     }
+    Ok(count == TRAINS)
 }
 
 fn ecn_in(ecn: udp::EcnCodepoint) -> EcnCodepoint {
@@ -217,44 +319,4 @@ fn ecn_out(ecn: EcnCodepoint) -> udp::EcnCodepoint {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::{Duration, Instant};
-
-    use super::*;
-
-    #[test]
-    fn a_port_without_a_process_is_named_and_costs_others_no_datagram() {
-        let loopback = || SocketAddr::from(([127, 0, 0, 1], 0));
-        let bind = || UdpSocket::bind(loopback()).expect("a free port");
-        let (alive, gone) = (bind(), bind());
-        alive
-            .set_read_timeout(Some(Duration::from_secs(10)))
-            .expect("a timeout");
-        let gone_at = gone.local_addr().expect("bound");
-        drop(gone);
-        let mut socket =
-            DatagramSocket::bind(loopback(), true, Arc::default()).expect("a free port");
-        let to = |destination| Transmit {
-            destination,
-            ecn: None,
-            size: 4,
-            segment_size: None,
-            src_ip: None,
-        };
-        for _ in 0..100 {
-            assert!(socket.send(&to(gone_at), b"gone"));
-            assert!(socket.send(&to(alive.local_addr().expect("bound")), b"here"));
-            assert_eq!(alive.recv(&mut [0; 4]).expect("it arrives"), 4);
-        }
-        let until = Instant::now() + Duration::from_secs(10);
-        let mut refused = Vec::new();
-        while refused.is_empty() && Instant::now() < until {
-            while socket
-                .receive(|_| panic!("nobody answers"))
-                .expect("it is sound")
-            {}
-            refused = socket.take_refusals();
-        }
-        assert_eq!(refused.first(), Some(&gone_at));
-    }
-}
+mod tests;

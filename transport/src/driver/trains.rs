@@ -1,21 +1,20 @@
-//! Datagrams on their way to the kernel. Short ones for the same address leave with one system call, whichever
-//! connections they belong to: a process with hundreds of lone clients gets their replies like one long message.
-
-use std::collections::VecDeque;
+//! Datagrams on their way to the kernel. Short ones for the same address form a train, whichever connections they belong
+//! to: a process with hundreds of lone clients gets their replies like one long message.
 
 use quinn_proto::Transmit;
 
+use super::batch::{BATCH_MAX, Sent};
 use crate::gso::GSO_BYTES_MAX;
 use crate::path::MTU_MIN;
 
-/// The number of trains that are held back for others to join. Packets of different connections differ by a few bytes,
+/// The number of recent trains that a datagram may join. Packets of different connections differ by a few bytes,
 /// so there are several sizes for each address.
 const OPEN_MAX: usize = 32;
 
 /// What waits to be sent.
 #[derive(Default)]
 pub struct Trains {
-    waiting: VecDeque<Train>,
+    waiting: Vec<Train>,
     /// Buffers to be used again.
     spare: Vec<Vec<u8>>,
 }
@@ -34,7 +33,7 @@ impl Trains {
 
     /// Takes back a buffer.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
-        if self.spare.len() < OPEN_MAX {
+        if self.spare.len() < BATCH_MAX {
             buffer.clear();
             self.spare.push(buffer);
         }
@@ -44,7 +43,7 @@ impl Trains {
     pub fn add(&mut self, transmit: Transmit, contents: Vec<u8>, packets_max: usize) -> bool {
         // Any path carries such a packet, so that one in a train cannot make the kernel refuse the others.
         if transmit.segment_size.is_some() || transmit.size > usize::from(MTU_MIN) {
-            self.waiting.push_back(Train { transmit, contents });
+            self.waiting.push(Train { transmit, contents });
             return true;
         }
         let mut open = self.waiting.iter_mut().rev().take(OPEN_MAX);
@@ -55,17 +54,27 @@ impl Trains {
             self.recycle(contents);
             return false;
         }
-        self.waiting.push_back(Train { transmit, contents });
-        self.waiting.len() >= OPEN_MAX
+        self.waiting.push(Train { transmit, contents });
+        self.waiting.len() >= BATCH_MAX
     }
 
-    /// The next datagrams to be sent. If there is no room for them, [`Trains::put_back`] keeps them.
-    pub fn take(&mut self) -> Option<Train> {
-        self.waiting.pop_front()
+    /// The trains that leave next, as many as one system call takes.
+    pub fn first(&self) -> &[Train] {
+        &self.waiting[..self.waiting.len().min(BATCH_MAX)]
     }
 
-    pub fn put_back(&mut self, train: Train) {
-        self.waiting.push_front(train);
+    /// These of the first trains have left. The others keep their order.
+    pub fn remove(&mut self, mut gone: Sent) {
+        let mut waiting = std::mem::take(&mut self.waiting);
+        waiting.retain_mut(|train| {
+            let stays = gone & 1 == 0;
+            gone >>= 1;
+            if !stays {
+                self.recycle(std::mem::take(&mut train.contents));
+            }
+            stays
+        });
+        self.waiting = waiting;
     }
 }
 
@@ -102,7 +111,7 @@ mod tests {
 
     /// The destination, the size and the number of packets of each train.
     fn sent(trains: &mut Trains) -> Vec<(u16, usize, usize)> {
-        let all = std::iter::from_fn(|| trains.take());
+        let all = std::mem::take(&mut trains.waiting).into_iter();
         all.map(|Train { transmit, contents }| {
             let port = transmit.destination.port();
             assert_eq!(contents.len(), transmit.size);
@@ -141,6 +150,19 @@ mod tests {
     }
 
     #[test]
+    fn trains_that_have_not_left_keep_their_order() {
+        let mut trains = Trains::default();
+        for port in 0..BATCH_MAX as u16 + 2 {
+            let (transmit, contents) = lone(port, 60);
+            trains.add(transmit, contents, 64);
+        }
+        assert_eq!(trains.first().len(), BATCH_MAX);
+        trains.remove(!0b1010);
+        let ports: Vec<u16> = sent(&mut trains).iter().map(|(port, ..)| *port).collect();
+        assert_eq!(ports, [1, 3, 64, 65]);
+    }
+
+    #[test]
     fn long_packets_travel_alone_and_nothing_waits_behind_them() {
         let mut trains = Trains::default();
         let (transmit, contents) = lone(1, 60);
@@ -153,7 +175,7 @@ mod tests {
             sent(&mut trains),
             [(1, 60, 1), (1, 1_400, 1), (1, 1_400, 1)]
         );
-        let many = (0..OPEN_MAX as u16).map(|port| {
+        let many = (0..BATCH_MAX as u16).map(|port| {
             let (transmit, contents) = lone(port, 60);
             trains.add(transmit, contents, 64)
         });

@@ -100,7 +100,7 @@ pub struct RunArguments {
     /// How the disk is written
     #[arg(long, value_enum, default_value_t = Experiment::default().backend)]
     pub backend: BackendChoice,
-    /// Who sends and receives the datagrams of a replica [default: own]
+    /// Who sends and receives the datagrams of a replica [default: uring]
     #[arg(long, value_enum)]
     pub driver: Option<DriverChoice>,
     /// Largest UDP payload that path discovery may reach [default: what the interfaces to the replicas carry, which is

@@ -1,0 +1,91 @@
+//! Trains for any number of addresses, in the form in which the kernel takes them with one system call.
+//!
+//! The unsafe code of this file relies on the following. A header points into its entry of `parts`, which is neither moved nor
+//! changed until the headers are made anew, and into the contents of a train. A [`Batch`] borrows both.
+#![allow(unsafe_code)]
+
+use std::marker::PhantomData;
+use std::os::fd::{AsRawFd, BorrowedFd};
+
+use socket2::SockAddr;
+
+use super::ancillary::{self, CONTROL_BYTES};
+use super::trains::Train;
+
+/// The maximum number of trains in a batch.
+pub const BATCH_MAX: usize = u64::BITS as usize;
+
+/// The trains of a batch that have left: bit `n` stands for the `n`th one.
+pub type Sent = u64;
+
+/// Memory for batches, which is used again.
+#[derive(Default)]
+pub struct BatchRoom {
+    parts: Vec<Parts>,
+    headers: Vec<libc::mmsghdr>,
+}
+
+// SAFETY: the pointers are only followed through a batch, which makes them anew.
+unsafe impl Send for BatchRoom {}
+
+struct Parts {
+    name: SockAddr,
+    contents: libc::iovec,
+    control: [u8; CONTROL_BYTES],
+}
+
+/// Headers that are valid for as long as this exists.
+pub struct Batch<'a> {
+    headers: &'a mut [libc::mmsghdr],
+    trains: PhantomData<&'a [Train]>,
+}
+
+impl BatchRoom {
+    /// Describes up to [`BATCH_MAX`] trains.
+    pub fn batch<'a>(&'a mut self, trains: &'a [Train]) -> Batch<'a> {
+        assert!(trains.len() <= BATCH_MAX, "too many trains");
+        self.parts.clear();
+        self.parts.extend(trains.iter().map(|train| {
+            let contents = &train.contents[..train.transmit.size];
+            Parts {
+                name: train.transmit.destination.into(),
+                contents: libc::iovec {
+                    iov_base: contents.as_ptr().cast_mut().cast(),
+                    iov_len: contents.len(),
+                },
+                control: [0; CONTROL_BYTES],
+            }
+        }));
+        self.headers.clear();
+        for (parts, train) in self.parts.iter_mut().zip(trains) {
+            // SAFETY: it consists of integers and pointers. Some C libraries add private ones, so it cannot be written out.
+            let mut message: libc::mmsghdr = unsafe { std::mem::zeroed() };
+            let header = &mut message.msg_hdr;
+            header.msg_controllen = ancillary::encode(&train.transmit, &mut parts.control) as _;
+            header.msg_control = parts.control.as_mut_ptr().cast();
+            header.msg_name = parts.name.as_ptr().cast_mut().cast();
+            header.msg_namelen = parts.name.len();
+            header.msg_iov = &raw mut parts.contents;
+            header.msg_iovlen = 1;
+            self.headers.push(message);
+        }
+        Batch {
+            headers: &mut self.headers,
+            trains: PhantomData,
+        }
+    }
+}
+
+impl Batch<'_> {
+    pub fn headers(&self) -> impl ExactSizeIterator<Item = &libc::msghdr> {
+        self.headers.iter().map(|message| &message.msg_hdr)
+    }
+
+    /// Sends with `sendmmsg`, which stops at the first train that fails.
+    pub fn send(self, socket: BorrowedFd<'_>) -> Sent {
+        let (headers, count) = (self.headers.as_mut_ptr(), self.headers.len() as u32);
+        // SAFETY: the headers are valid (see above), and the kernel only writes their lengths.
+        let sent = unsafe { libc::sendmmsg(socket.as_raw_fd(), headers, count, 0) };
+        (0..sent).map(|nth| 1 << nth).sum()
+    }
+}

@@ -1,0 +1,341 @@
+//! A socket behind io_uring. One request receives for as long as there are buffers, and a single system call waits for
+//! datagrams, for events and for the time, and returns with what has arrived. Needs Linux 6.0.
+//!
+//! The unsafe code of this file relies on the following:
+//! - A buffer belongs to the kernel from [`Buffers::provide`] until a completion names it. Nothing else touches it meanwhile.
+//! - The request that receives uses [`Buffers`] and `pattern`, which never move. They are freed after its last completion,
+//!   or never.
+//! - Trains are sent without waiting for room, and [`Ring::send`] returns only when each of them has its completion.
+#![allow(unsafe_code)]
+
+use std::collections::VecDeque;
+use std::io;
+use std::mem::ManuallyDrop;
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
+
+use bytes::{Buf, BytesMut};
+use io_uring::types::{BufRingEntry, Fd, RecvMsgOut, SubmitArgs, Timespec};
+use io_uring::{IoUring, cqueue, opcode, squeue};
+
+use super::ancillary::{CONTROL_BYTES, Envelope};
+use super::batch::{BATCH_MAX, Batch, Sent};
+use super::endpoint::Received;
+use super::socket::{EVENTS, TRAIN_BYTES_MAX, TRAINS};
+
+const NAME_BYTES: usize = size_of::<libc::sockaddr_in6>().next_multiple_of(8);
+/// What precedes a train in its buffer: four lengths and flags, the address, and the control messages.
+const HEAD_BYTES: usize = 16 + NAME_BYTES + CONTROL_BYTES;
+/// A train of this size takes its buffer along. Shorter ones are copied, so that they don't keep much more than they need.
+const TAKES_BUFFER_BYTES: usize = TRAIN_BYTES_MAX / 2;
+/// After this time the kernel is asked again to end the request that receives.
+const CANCEL_WAIT: Duration = Duration::from_millis(10);
+
+/// The user data of requests. Trains have their number in the batch.
+const RECEIVE: u64 = BATCH_MAX as u64;
+const CANCEL: u64 = RECEIVE + 1;
+const FIRST_EVENT: u64 = CANCEL + 1;
+
+pub struct Ring {
+    ring: IoUring,
+    socket: OwnedFd,
+    buffers: ManuallyDrop<Buffers>,
+    /// Tells the kernel how much room there is for addresses and control messages.
+    pattern: ManuallyDrop<Box<libc::msghdr>>,
+    is_receiving: bool,
+    /// Completions of that request: the buffer and its bytes, or why it has ended. There is at most one for each buffer.
+    arrived: VecDeque<io::Result<(u16, usize)>>,
+    events: [Event; EVENTS],
+    /// Of the current batch: the trains without a completion, and those that have left.
+    sending: usize,
+    sent: Sent,
+}
+
+// SAFETY: the pointers of `pattern` are null, and any thread may use the ring.
+unsafe impl Send for Ring {}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Event {
+    #[default]
+    Unwatched,
+    Watched,
+    Readable,
+}
+
+impl Ring {
+    /// Fails if the kernel is too old, or refuses io_uring (seccomp, or sysctl).
+    pub fn new(socket: BorrowedFd<'_>) -> io::Result<Ring> {
+        let mut builder = IoUring::builder();
+        // Arrivals are taken in with the next system call, instead of interrupting a turn.
+        builder.setup_coop_taskrun().setup_taskrun_flag();
+        let ring = builder.setup_submit_all().build(2 * BATCH_MAX as u32)?;
+        let socket = socket.try_clone_to_owned()?;
+        // SAFETY: it consists of integers and pointers.
+        let mut pattern: Box<libc::msghdr> = Box::new(unsafe { std::mem::zeroed() });
+        pattern.msg_namelen = NAME_BYTES as _;
+        pattern.msg_controllen = CONTROL_BYTES as _;
+        let buffers = Buffers::register(&ring)?;
+        let mut ring = Ring {
+            ring,
+            socket,
+            buffers: ManuallyDrop::new(buffers),
+            pattern: ManuallyDrop::new(pattern),
+            is_receiving: false,
+            arrived: VecDeque::new(),
+            events: Default::default(),
+            sending: 0,
+            sent: 0,
+        };
+        // A kernel that has all of the above may still refuse the request. It is ended again, since another thread may use the ring.
+        ring.listen();
+        ring.enter(0, None)?;
+        ring.stop_listening()?;
+        let is_unknown = |error: &io::Error| error.raw_os_error() == Some(libc::EINVAL);
+        match ring.arrived.back() {
+            Some(Err(error)) if is_unknown(error) => Err(io::ErrorKind::Unsupported.into()),
+            _ => Ok(ring),
+        }
+    }
+
+    /// Passes what has arrived to `take`, up to the first error. Returns whether there may be more.
+    pub fn receive(&mut self, mut take: impl FnMut(Received)) -> io::Result<bool> {
+        self.reap();
+        if self.arrived.is_empty() && (self.listen() || self.ring.submission().taskrun()) {
+            self.enter(0, None)?;
+        }
+        while let Some(arrived) = self.arrived.pop_front() {
+            let (number, bytes) = arrived?;
+            // SAFETY: a completion has named this buffer, and says how much of it was written.
+            if let Some(received) = unsafe { self.buffers.take(number, bytes, &self.pattern) } {
+                take(received);
+            }
+        }
+        Ok(!self.is_receiving)
+    }
+
+    /// Whether [`Ring::receive`] may find something. This needs no system call.
+    pub fn has_arrived(&mut self) -> bool {
+        self.reap();
+        !self.arrived.is_empty() || !self.is_receiving || self.ring.submission().taskrun()
+    }
+
+    /// Sends as many of the trains as the kernel takes at once.
+    pub fn send(&mut self, batch: &Batch<'_>) -> Sent {
+        (self.sending, self.sent) = (batch.headers().len(), 0);
+        for (nth, header) in (0..).zip(batch.headers()) {
+            let send = opcode::SendMsg::new(Fd(self.socket.as_raw_fd()), header);
+            let send = send.flags(libc::MSG_DONTWAIT as u32).build();
+            // SAFETY: the batch is borrowed until all completions have come (see above).
+            unsafe { self.push(&send.user_data(nth)) };
+        }
+        while self.sending > 0 {
+            // To go on would leave the kernel with pointers to memory that is no longer borrowed.
+            if let Err(error) = self.enter(1, None) {
+                tracing::error!("io_uring has failed: {error}; set transport.driver = \"own\"");
+                std::process::abort();
+            }
+        }
+        self.sent
+    }
+
+    /// Sleeps until something has arrived, an event is readable, or `wait` has passed. Returns which events are, or were,
+    /// readable. Each place must have the same event whenever it has one.
+    pub fn sleep(
+        &mut self,
+        wait: Duration,
+        events: [Option<BorrowedFd<'_>>; EVENTS],
+    ) -> io::Result<[bool; EVENTS]> {
+        self.reap();
+        for (nth, event) in events.iter().enumerate() {
+            if let (Some(event), Event::Unwatched) = (event, self.events[nth]) {
+                let watch = opcode::PollAdd::new(Fd(event.as_raw_fd()), libc::POLLIN as u32);
+                // SAFETY: it refers to no memory.
+                unsafe { self.push(&watch.build().user_data(FIRST_EVENT + nth as u64)) };
+                self.events[nth] = Event::Watched;
+            }
+        }
+        let has_news = !self.arrived.is_empty() || self.events.contains(&Event::Readable);
+        if self.arrived.is_empty() {
+            self.listen();
+        }
+        self.enter(usize::from(!has_news && !wait.is_zero()), Some(wait))?;
+        Ok(self.events.each_mut().map(|event| {
+            let is_readable = *event == Event::Readable;
+            if is_readable {
+                *event = Event::Unwatched;
+            }
+            is_readable
+        }))
+    }
+
+    /// Queues the request that receives, unless it is at work. Returns whether it was not.
+    fn listen(&mut self) -> bool {
+        if std::mem::replace(&mut self.is_receiving, true) {
+            return false;
+        }
+        let receive = opcode::RecvMsgMulti::new(Fd(self.socket.as_raw_fd()), &**self.pattern, 0);
+        // SAFETY: pattern and buffers outlive the request (see above).
+        unsafe { self.push(&receive.build().user_data(RECEIVE)) };
+        true
+    }
+
+    fn stop_listening(&mut self) -> io::Result<()> {
+        while self.is_receiving {
+            let cancel = opcode::AsyncCancel::new(RECEIVE).build();
+            // SAFETY: it refers to no memory.
+            unsafe { self.push(&cancel.user_data(CANCEL)) };
+            // Both requests have a completion.
+            self.enter(2, Some(CANCEL_WAIT))?;
+        }
+        Ok(())
+    }
+
+    /// # Safety
+    /// What the request refers to must be valid until its last completion.
+    unsafe fn push(&mut self, request: &squeue::Entry) {
+        // SAFETY: that is up to the caller.
+        let pushed = unsafe { self.ring.submission().push(request) };
+        assert!(pushed.is_ok(), "more requests than the ring has room for");
+    }
+
+    /// Submits what is queued, and waits for this many completions. It may return earlier.
+    fn enter(&mut self, completions: usize, wait: Option<Duration>) -> io::Result<()> {
+        let wait = wait.map(Timespec::from);
+        let limit = wait.as_ref().map(|wait| SubmitArgs::new().timespec(wait));
+        let limit = limit.unwrap_or_default();
+        let entered = self.ring.submitter().submit_with_args(completions, &limit);
+        self.reap();
+        match entered.as_ref().map_err(io::Error::raw_os_error) {
+            Err(Some(libc::ETIME | libc::EINTR | libc::EBUSY | libc::EAGAIN)) => Ok(()),
+            _ => entered.map(drop),
+        }
+    }
+
+    /// Takes note of all completions.
+    fn reap(&mut self) {
+        for completion in self.ring.completion() {
+            let (result, flags) = (completion.result(), completion.flags());
+            match completion.user_data() {
+                RECEIVE => {
+                    self.is_receiving = cqueue::more(flags);
+                    let arrived = match (cqueue::buffer_select(flags), -result) {
+                        (Some(number), _) => Ok((number, result.max(0) as usize)),
+                        // It is queued again when the buffers are back. Requests also end with the thread that made them.
+                        (None, libc::ENOBUFS | libc::ECANCELED | ..=0) => continue,
+                        (None, error) => Err(io::Error::from_raw_os_error(error)),
+                    };
+                    self.arrived.push_back(arrived);
+                }
+                CANCEL => {}
+                nth @ ..RECEIVE => {
+                    self.sending -= 1;
+                    self.sent |= Sent::from(result >= 0) << nth;
+                }
+                event => self.events[(event - FIRST_EVENT) as usize] = Event::Readable,
+            }
+        }
+    }
+}
+
+impl Drop for Ring {
+    /// The kernel ends a ring in the background. Until then the request that receives would keep the port, and the buffers.
+    fn drop(&mut self) {
+        if self.stop_listening().is_ok() && self.ring.submitter().unregister_buf_ring(0).is_ok() {
+            // SAFETY: neither the kernel nor anybody else uses them again.
+            unsafe {
+                ManuallyDrop::drop(&mut self.buffers);
+                ManuallyDrop::drop(&mut self.pattern);
+            }
+        }
+    }
+}
+
+/// The buffers into which the kernel receives, and the queue in which it finds them.
+struct Buffers {
+    all: Vec<BytesMut>,
+    /// From a [`Box`]. The kernel reads it at any time.
+    queue: *mut Queue,
+    tail: u16,
+}
+
+#[repr(C, align(65536))]
+struct Queue([BufRingEntry; TRAINS]);
+
+impl Buffers {
+    fn register(ring: &IoUring) -> io::Result<Buffers> {
+        let mut buffers = Buffers {
+            all: (0..TRAINS).map(|_| Buffers::empty()).collect(),
+            // SAFETY: it consists of integers.
+            queue: Box::into_raw(Box::new(unsafe { std::mem::zeroed() })),
+            tail: 0,
+        };
+        (0..TRAINS as u16).for_each(|number| buffers.provide(number));
+        let (queue, entries) = (buffers.queue as u64, TRAINS as u16);
+        // SAFETY: the queue begins a page of any size, and lives until it is unregistered.
+        unsafe { (ring.submitter()).register_buf_ring_with_flags(queue, entries, 0, 0)? };
+        Ok(buffers)
+    }
+
+    fn empty() -> BytesMut {
+        BytesMut::with_capacity(HEAD_BYTES + TRAIN_BYTES_MAX)
+    }
+
+    /// The train in a buffer. The kernel gets the buffer back, or another one.
+    ///
+    /// # Safety
+    /// The kernel must have given up this buffer, and have received this many bytes into it.
+    unsafe fn take(
+        &mut self,
+        number: u16,
+        bytes: usize,
+        pattern: &libc::msghdr,
+    ) -> Option<Received> {
+        let buffer = &mut self.all[usize::from(number)];
+        assert!(bytes <= buffer.capacity(), "more than there is room for");
+        // SAFETY: the head was filled by `provide`, and the rest by the kernel.
+        unsafe { buffer.set_len(bytes) };
+        let message = RecvMsgOut::parse(buffer, pattern).ok();
+        let envelope = message.and_then(|it| Envelope::decode(it.name_data(), it.control_data()));
+        let received = envelope.map(|envelope| {
+            let contents = &buffer[HEAD_BYTES..];
+            envelope.around(match contents.len() < TAKES_BUFFER_BYTES {
+                true => BytesMut::from(contents),
+                false => {
+                    let mut whole = std::mem::replace(buffer, Buffers::empty());
+                    whole.advance(HEAD_BYTES);
+                    whole
+                }
+            })
+        });
+        self.provide(number);
+        received
+    }
+
+    fn provide(&mut self, number: u16) {
+        let buffer = &mut self.all[usize::from(number)];
+        // The kernel skips the parts of the head that it does not need.
+        buffer.resize(HEAD_BYTES, 0);
+        buffer.clear();
+        let room = buffer.spare_capacity_mut();
+        let entries = self.queue.cast::<BufRingEntry>();
+        // SAFETY: there are as many entries as buffers, so the kernel has used this one. It reads it after the tail has moved,
+        // and only reads the tail.
+        unsafe {
+            let entry = &mut *entries.add(usize::from(self.tail) % TRAINS);
+            entry.set_addr(room.as_mut_ptr() as u64);
+            entry.set_len(room.len() as u32);
+            entry.set_bid(number);
+            self.tail = self.tail.wrapping_add(1);
+            AtomicU16::from_ptr(BufRingEntry::tail(entries).cast_mut())
+                .store(self.tail, Ordering::Release);
+        }
+    }
+}
+
+impl Drop for Buffers {
+    fn drop(&mut self) {
+        // SAFETY: it came from a box, and the kernel no longer knows it.
+        drop(unsafe { Box::from_raw(self.queue) });
+    }
+}

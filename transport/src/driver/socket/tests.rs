@@ -1,0 +1,257 @@
+//! Both ways to ask the kernel, with real sockets.
+
+use std::net::IpAddr;
+use std::time::Instant;
+
+use rustix::event::{EventfdFlags, eventfd};
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+
+use super::*;
+use crate::driver::batch::BATCH_MAX;
+use crate::metrics;
+
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Runs a test without a ring, and with one where the kernel allows it.
+fn both_ways(listen: &str, test: impl Fn(&dyn Fn() -> DatagramSocket)) {
+    let plain = || plain(listen);
+    test(&plain);
+    match plain().use_ring() {
+        Ok(()) => test(&|| {
+            let mut socket = plain();
+            socket.use_ring().expect("it was possible before");
+            socket
+        }),
+        Err(error) => eprintln!("not tested with io_uring: {error}"),
+    }
+}
+
+fn plain(listen: &str) -> DatagramSocket {
+    let listen = listen.parse().expect("an address");
+    DatagramSocket::bind(listen, true, Arc::default()).expect("a free port")
+}
+
+fn address(socket: &DatagramSocket) -> SocketAddr {
+    socket.local_addr().expect("bound")
+}
+
+fn to(destination: SocketAddr, size: usize) -> Transmit {
+    Transmit {
+        destination,
+        ecn: None,
+        size,
+        segment_size: None,
+        src_ip: None,
+    }
+}
+
+fn send(socket: &mut DatagramSocket, transmit: Transmit, contents: &[u8]) {
+    socket.post(transmit, contents.to_vec(), 64);
+    socket.flush();
+}
+
+/// Receives until there are so many bytes.
+fn arrivals(socket: &mut DatagramSocket, bytes: usize) -> Vec<Received> {
+    let (until, mut all) = (Instant::now() + PATIENCE, Vec::<Received>::new());
+    while all.iter().map(|each| each.bytes.len()).sum::<usize>() < bytes {
+        assert!(Instant::now() < until, "only {} have arrived", all.len());
+        let woken = socket.sleep(PATIENCE, [None; EVENTS]).expect("it sleeps");
+        while woken.by_datagrams && socket.receive(|it| all.push(it)).expect("it is sound") {}
+    }
+    all
+}
+
+fn listener() -> UdpSocket {
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    socket
+}
+
+fn sends(socket: &DatagramSocket) -> u64 {
+    let mut sends = 0;
+    socket.counters.report_metrics(&mut |metric, value| {
+        if metric.name == metrics::UDP_SENDS.name {
+            sends = value;
+        }
+    });
+    sends
+}
+
+#[test]
+fn datagrams_for_many_addresses_leave_with_one_system_call() {
+    both_ways("127.0.0.1:0", |bind| {
+        let mut socket = bind();
+        let clients: Vec<UdpSocket> = (0..2 * BATCH_MAX).map(|_| listener()).collect();
+        for (nth, client) in clients.iter().enumerate() {
+            let transmit = to(client.local_addr().expect("bound"), 1 + nth);
+            socket.post(transmit, vec![nth as u8; 1 + nth], 64);
+        }
+        socket.flush();
+        assert_eq!(sends(&socket), 2);
+        for (nth, client) in clients.iter().enumerate() {
+            let mut datagram = [0; 256];
+            let bytes = client.recv(&mut datagram).expect("it arrives");
+            assert_eq!(datagram[..bytes], vec![nth as u8; 1 + nth]);
+        }
+    });
+}
+
+/// Short and long ones, and many times as many as there are buffers.
+fn trains_arrive_as_they_were_sent(bind: &dyn Fn() -> DatagramSocket, source: IpAddr) {
+    let (mut sender, mut receiver) = (bind(), bind());
+    let mut kept = Vec::new();
+    for size in [1, 1_400, 3_000, 32_767, 32_768, 61_600].repeat(TRAINS) {
+        let contents: Vec<u8> = (0..size).map(|at| (at * 7 + kept.len()) as u8).collect();
+        let transmit = Transmit {
+            ecn: Some(EcnCodepoint::Ect0),
+            segment_size: Some(1_400),
+            src_ip: Some(source),
+            ..to(address(&receiver), size)
+        };
+        send(&mut sender, transmit, &contents);
+        kept.push((contents, arrivals(&mut receiver, size)));
+    }
+    // Looked at only now, so that a buffer that was used again too early shows.
+    for (contents, trains) in kept {
+        for train in &trains {
+            assert_eq!(train.from, SocketAddr::new(source, address(&sender).port()));
+            assert_eq!(train.to, Some(address(&receiver).ip()));
+            assert_eq!(train.ecn, Some(EcnCodepoint::Ect0));
+        }
+        let datagrams = trains
+            .iter()
+            .flat_map(|it| it.bytes.chunks(it.datagram_bytes));
+        assert!(datagrams.eq(contents.chunks(1_400)), "{}", contents.len());
+    }
+}
+
+#[test]
+fn a_train_arrives_with_its_addresses_its_marks_and_its_divisions() {
+    let source = IpAddr::from([127, 0, 0, 9]);
+    both_ways("127.0.0.1:0", |bind| {
+        trains_arrive_as_they_were_sent(bind, source)
+    });
+}
+
+#[test]
+#[ignore = "needs IPv6; see CONTRIBUTING.md"]
+fn so_it_does_over_ipv6() {
+    let source = std::net::Ipv6Addr::LOCALHOST.into();
+    both_ways("[::1]:0", |bind| {
+        trains_arrive_as_they_were_sent(bind, source)
+    });
+}
+
+/// As in many containers.
+#[test]
+fn a_socket_works_as_before_if_the_kernel_refuses_io_uring() {
+    let filter = SeccompFilter::new(
+        [(libc::SYS_io_uring_setup, vec![])].into(),
+        SeccompAction::Allow,
+        SeccompAction::Errno(libc::EPERM as u32),
+        std::env::consts::ARCH.try_into().expect("it is known"),
+    );
+    let program: BpfProgram = filter.expect("a filter").try_into().expect("a program");
+    seccompiler::apply_filter(&program).expect("the kernel has seccomp");
+    let refused = || {
+        let mut socket = plain("127.0.0.1:0");
+        socket.use_ring().expect_err("it is refused");
+        socket
+    };
+    trains_arrive_as_they_were_sent(&refused, IpAddr::from([127, 0, 0, 9]));
+}
+
+#[test]
+fn more_datagrams_than_there_are_buffers_arrive_in_order() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut receiver, sender) = (bind(), listener());
+        let all: Vec<u8> = (0..10 * TRAINS as u8).collect();
+        for byte in &all {
+            sender.send_to(&[*byte], address(&receiver)).expect("room");
+        }
+        assert!(receiver.has_arrived());
+        let arrived = arrivals(&mut receiver, all.len());
+        assert_eq!(
+            arrived.iter().map(|it| it.bytes[0]).collect::<Vec<_>>(),
+            all
+        );
+    });
+}
+
+#[test]
+fn a_sleep_ends_with_an_event_that_is_watched_or_with_its_time() {
+    both_ways("127.0.0.1:0", |bind| {
+        let mut socket = bind();
+        let events = [(); EVENTS].map(|()| eventfd(0, EventfdFlags::NONBLOCK).expect("an event"));
+        let [first, second] = events.each_ref().map(|event| Some(event.as_fd()));
+        let mut sleep = |wait, events| socket.sleep(wait, events).expect("it sleeps").by_events;
+        let moment = Duration::from_millis(1);
+        for _ in 0..3 {
+            rustix::io::write(&events[1], &1_u64.to_ne_bytes()).expect("room");
+            assert_eq!(sleep(moment, [first, None]), [false, false]);
+            assert_eq!(sleep(PATIENCE, [first, second]), [false, true]);
+            assert_eq!(sleep(PATIENCE, [None, second]), [false, true]);
+            rustix::io::read(&events[1], &mut [0; 8]).expect("it is readable");
+        }
+        assert!(!socket.has_arrived());
+    });
+}
+
+/// A replica is opened by one thread, run by another one, and closed by the first.
+#[test]
+fn a_socket_outlasts_a_thread_that_used_it_and_frees_its_port_at_once() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut socket, sender) = (bind(), listener());
+        let at = address(&socket);
+        let use_it = |socket: &mut DatagramSocket| {
+            sender.send_to(b"x", at).expect("room");
+            arrivals(socket, 1);
+        };
+        std::thread::scope(|scope| {
+            scope
+                .spawn(|| use_it(&mut socket))
+                .join()
+                .expect("it works")
+        });
+        use_it(&mut socket);
+        drop(socket);
+        UdpSocket::bind(at).expect("the port is free");
+    });
+}
+
+#[test]
+fn a_port_without_a_process_is_named_and_costs_others_no_datagram() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut socket, alive) = (bind(), listener());
+        let gone_at = listener().local_addr().expect("bound");
+        for _ in 0..100 {
+            socket.post(to(gone_at, 4), b"gone".to_vec(), 64);
+            send(
+                &mut socket,
+                to(alive.local_addr().expect("bound"), 4),
+                b"here",
+            );
+            assert_eq!(alive.recv(&mut [0; 4]).expect("it arrives"), 4);
+        }
+        while !socket.take_refusals().is_empty() {
+            socket.note_report();
+        }
+        // Nothing else is sent that could fail because of it, so the report has to end a sleep.
+        socket
+            .receive(|_| panic!("nobody answers"))
+            .expect("it is sound");
+        socket.take_refusals();
+        send(&mut socket, to(gone_at, 4), b"gone");
+        assert!(
+            socket
+                .sleep(PATIENCE, [None; EVENTS])
+                .expect("it sleeps")
+                .by_datagrams
+        );
+        while socket
+            .receive(|_| panic!("nobody answers"))
+            .expect("it is sound")
+        {}
+        assert_eq!(socket.take_refusals(), [gone_at]);
+    });
+}
