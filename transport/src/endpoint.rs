@@ -61,8 +61,12 @@ const MTU_BLACK_HOLE_COOLDOWN: Duration = Duration::from_secs(10);
 /// Only for cleaning up. The engine notices a silent peer much earlier through its heartbeats.
 const PEER_IDLE_TIMEOUT: Duration = Duration::from_millis(2_500);
 const PEER_KEEP_ALIVE: Duration = Duration::from_millis(500);
-const CLIENT_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-const CLIENT_KEEP_ALIVE: Duration = Duration::from_millis(1_500);
+pub const CLIENT_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+pub const CLIENT_KEEP_ALIVE: Duration = Duration::from_millis(1_500);
+/// A client that finds so many others at a replica is part of a crowd, and may be silent for longer. It shows that it is alive
+/// after a third of that time, which is less than the half minute for which a NAT remembers it.
+pub const CROWD_FROM: usize = 128;
+pub const CROWD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Assumed until a round trip has been measured. The first packet is retransmitted after 3 × this, with doubling
 /// delays. A peer that starts in the meantime answers the next one, so the default of 333 ms would cost a second.
@@ -129,6 +133,15 @@ pub fn dialling_transport(role: Role, discovery: Discovery) -> Arc<QuicConfig> {
     Arc::new(quic_config(role, suited(role, discovery)))
 }
 
+/// The same for the client library, which leaves the idle timeout to the replica, and shows by itself that it is alive.
+pub fn line_transport(discovery: Discovery) -> Arc<QuicConfig> {
+    let mut transport = quic_config(Role::Client, discovery);
+    transport
+        .max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)))
+        .keep_alive_interval(None);
+    Arc::new(transport)
+}
+
 /// The configuration for accepting connections.
 pub fn server_config(
     identity: &Identity,
@@ -138,18 +151,26 @@ pub fn server_config(
     let crypto = tls::server_config(identity, newest)?;
     let mut config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
     config
-        .transport_config(accepting_transport(Role::Peer, Discovery::search(mtu_max)))
+        .transport_config(accepting_transport(
+            Role::Peer,
+            Discovery::search(mtu_max),
+            0,
+        ))
         .max_incoming(INCOMING_MAX)
         .incoming_buffer_size(INCOMING_BYTES_MAX)
         .incoming_buffer_size_total(INCOMING_TOTAL_BYTES_MAX);
     Ok(config)
 }
 
-/// The settings of a connection that is accepted, on a path of which something is known. `caller` is a guess.
-pub fn accepting_transport(caller: Role, discovery: Discovery) -> Arc<QuicConfig> {
+/// The settings of a connection that is accepted, on a path of which something is known, beside so many clients. `caller` is a
+/// guess.
+pub fn accepting_transport(caller: Role, discovery: Discovery, clients: usize) -> Arc<QuicConfig> {
     // Peers and clients use the same port, so these are the timeouts for clients. For a peer, its own shorter idle
     // timeout applies to both sides.
     let mut transport = quic_config(Role::Client, suited(caller, discovery));
+    if clients >= CROWD_FROM {
+        transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
+    }
     // The caller is only known after TLS. Until then it has one stream and enough room for a Hello; see
     // `open_to_peer`.
     transport
@@ -228,6 +249,10 @@ fn suited(role: Role, discovery: Discovery) -> Discovery {
     }
 }
 
+fn idle(timeout: Duration) -> IdleTimeout {
+    IdleTimeout::try_from(timeout).expect("seconds fit a QUIC integer")
+}
+
 fn ack_frequency(role: Role) -> AckFrequencyConfig {
     let (packets, delay) = match role {
         Role::Peer => (PEER_ACK_PACKETS, PEER_ACK_DELAY),
@@ -270,9 +295,7 @@ fn quic_config(role: Role, discovery: Discovery) -> QuicConfig {
         .initial_rtt(INITIAL_RTT)
         .initial_mtu(discovery.mtu_first)
         .mtu_discovery_config(Some(mtu))
-        .max_idle_timeout(Some(
-            IdleTimeout::try_from(idle_timeout).expect("seconds fit a QUIC integer"),
-        ))
+        .max_idle_timeout(Some(idle(idle_timeout)))
         .keep_alive_interval(Some(keep_alive))
         .ack_frequency_config(Some(ack_frequency(role)))
         // Nothing is sent outside of streams.

@@ -10,6 +10,7 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::wire::client::ServerMessage;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::keep_alive::{Due, KeepAlive, LOOK_EVERY};
 use super::orders::{Call, Callee};
 use super::refusal::Refusal;
 use super::shared::{QUEUE_BYTES_LIMIT, Shared};
@@ -58,6 +59,7 @@ enum Stage {
         input: InStream,
         frames: Vec<Bytes>,
         messages: Vec<ServerMessage>,
+        keep_alive: KeepAlive,
     },
     /// It has ended, and QUIC only tells the other side.
     Closed,
@@ -99,11 +101,28 @@ impl Line {
         matches!(self.stage, Stage::Calling { .. })
     }
 
-    /// How much longer to wait for a replica that has not said Hello in time. If it has sent anything, it is there and
-    /// busy with others, and would have to begin again with the next attempt.
-    pub fn patience(&mut self, quic: &Connection) -> Option<Duration> {
-        let is_there = quic.stats().udp_rx.datagrams > 0;
-        (is_there && !std::mem::replace(&mut self.was_patient, true)).then_some(PATIENCE)
+    /// The time that was given to this stage, `timeout` in all, is over. Returns how much more it gets, and how much it then
+    /// has had.
+    pub fn expire(
+        &mut self,
+        quic: &mut Connection,
+        timeout: Duration,
+    ) -> Result<(Duration, Duration), End> {
+        let stats = quic.stats();
+        let (received, sent) = (stats.udp_rx.datagrams, stats.udp_tx.datagrams);
+        if let Stage::Up { keep_alive, .. } = &mut self.stage {
+            match keep_alive.look(received, sent) {
+                Due::Nothing => {}
+                Due::Ping => quic.ping(),
+                Due::End => return Err(End::Unanswered),
+            }
+            return Ok((LOOK_EVERY, LOOK_EVERY));
+        }
+        // A replica that has sent anything is there and busy with others, and would have to begin again with the next attempt.
+        match received > 0 && !std::mem::replace(&mut self.was_patient, true) {
+            true => Ok((PATIENCE, timeout + PATIENCE)),
+            false => Err(HandshakeError::TimedOut(timeout).into()),
+        }
     }
 
     /// TLS is done: opens the stream and says Hello. Returns how long the answer may take.
@@ -155,6 +174,7 @@ impl Line {
             input,
             frames: Vec::new(),
             messages: Vec::new(),
+            keep_alive: KeepAlive::of(quic),
         };
         Ok(true)
     }

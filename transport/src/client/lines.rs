@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use quinn_proto::{ConnectionHandle, Transmit, VarInt};
 
+use super::keep_alive::LOOK_EVERY;
 use super::line::Line;
 use super::orders::Call;
 use super::shared::Shared;
@@ -17,7 +18,6 @@ use crate::endpoint;
 use crate::handshake::HandshakeError;
 use crate::identity::replica_name;
 use crate::paths::Paths;
-use crate::version::Role;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, such an answer may be lost.
 const RESPONSES_MAX: usize = 64;
@@ -135,7 +135,7 @@ impl Lines {
         let name = replica_name(to.local.cluster, to.replica);
         let discovery = self.paths.discovery(now, to.address, |_| None);
         let mut config = to.config.clone();
-        config.transport_config(endpoint::dialling_transport(Role::Client, discovery));
+        config.transport_config(endpoint::line_transport(discovery));
         match self
             .connections
             .quic
@@ -255,9 +255,9 @@ impl Lines {
         if let Some((until, timeout)) = limit
             && until <= self.now
         {
-            match connection.stage.patience(&connection.quic) {
-                Some(more) => connection.limit = Some((self.now + more, timeout + more)),
-                None => self.close_one(at, HandshakeError::TimedOut(timeout).into()),
+            match connection.stage.expire(&mut connection.quic, timeout) {
+                Ok((more, in_all)) => connection.limit = Some((self.now + more, in_all)),
+                Err(end) => self.close_one(at, end),
             }
         }
         self.connections.note_event(at);
@@ -289,7 +289,7 @@ impl Lines {
             quic, stage, limit, ..
         } = connection;
         if stage.advance(at, quic)? {
-            *limit = None;
+            *limit = Some((self.now + LOOK_EVERY, LOOK_EVERY));
         }
         let clients = Arc::clone(stage.clients());
         let connections = &mut self.connections;

@@ -9,6 +9,7 @@ mod connection;
 mod connections;
 mod detached;
 mod error;
+mod keep_alive;
 mod line;
 mod lines;
 mod member;

@@ -1,6 +1,7 @@
 //! Many clients that return at once, on a network without sockets and a clock.
 
 mod absence;
+mod idle;
 mod restless;
 
 use std::collections::BTreeMap;
@@ -127,7 +128,7 @@ impl World {
 
     fn run_until(&mut self, mut is_over: impl FnMut(&mut World) -> bool) {
         while !is_over(self) {
-            assert!(self.now < Duration::from_secs(60), "it takes forever");
+            assert!(self.now < Duration::from_secs(120), "it takes forever");
             self.turn_of_clients();
             if self.busy_until <= self.now {
                 self.turn_of_replica();

@@ -16,6 +16,8 @@ pub enum End {
     Closed(CloseCode, String),
     /// Another attempt to reach the same peer was answered.
     Withdrawn,
+    /// This side waits no longer for an answer, although QUIC would.
+    Unanswered,
 }
 
 impl End {
@@ -26,7 +28,7 @@ impl End {
             End::Handshake(error) => Some((error.close_code(), error.to_string())),
             End::Violation(reason) => Some((CloseCode::Violation, reason.clone())),
             End::Closed(code, reason) => Some((*code, reason.clone())),
-            End::Withdrawn => Some((CloseCode::Shutdown, String::new())),
+            End::Withdrawn | End::Unanswered => Some((CloseCode::Shutdown, String::new())),
         }
     }
 
@@ -35,6 +37,7 @@ impl End {
         match self {
             End::Handshake(error) => error,
             End::Lost(reason) => HandshakeError::Connection(reason),
+            End::Unanswered => HandshakeError::Connection(ConnectionError::TimedOut),
             End::Violation(_) | End::Closed(..) | End::Withdrawn => {
                 HandshakeError::Connection(ConnectionError::LocallyClosed)
             }
@@ -45,6 +48,7 @@ impl End {
     pub fn into_connection_error(self) -> ConnectionError {
         match self {
             End::Lost(reason) => reason,
+            End::Unanswered => ConnectionError::TimedOut,
             End::Handshake(_) | End::Violation(_) | End::Closed(..) | End::Withdrawn => {
                 ConnectionError::LocallyClosed
             }

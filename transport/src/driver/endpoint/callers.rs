@@ -155,7 +155,11 @@ impl Endpoint {
         };
         let discovery = self.discovery(address);
         let mut accepting = self.accepting.clone();
-        accepting.transport_config(endpoint::accepting_transport(caller, discovery));
+        accepting.transport_config(endpoint::accepting_transport(
+            caller,
+            discovery,
+            self.clients.len(),
+        ));
         Arc::new(accepting)
     }
 

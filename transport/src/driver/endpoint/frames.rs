@@ -116,7 +116,11 @@ impl Endpoint {
                 self.log
                     .warn(format!("{identity} at {address} is disconnected: {reason}"));
             }
-            End::Closed(..) | End::Lost(_) | End::Handshake(_) | End::Withdrawn => {}
+            End::Closed(..)
+            | End::Lost(_)
+            | End::Handshake(_)
+            | End::Withdrawn
+            | End::Unanswered => {}
         }
         self.clients.remove(client.id, client.granted_bytes);
         self.arrivals.push_client_gone(client.id);

@@ -1,0 +1,105 @@
+//! When a client shows that it is alive, and when it gives up a replica that is silent.
+//!
+//! Each sign of life costs the replica as much as a command. So a replica that has many clients announces a long idle timeout, and
+//! these need few signs. What a client has sent must be answered soon all the same.
+
+use std::time::Duration;
+
+use quinn_proto::coding::Codec;
+use quinn_proto::{Connection, VarInt};
+
+use crate::endpoint::{CLIENT_KEEP_ALIVE, CROWD_IDLE_TIMEOUT};
+
+/// The time between two looks at a connection.
+pub const LOOK_EVERY: Duration = CLIENT_KEEP_ALIVE;
+/// A replica is given up at this look, counted from the first at which it owed an answer.
+const UNANSWERED_LOOKS_MAX: u32 = 4;
+/// RFC 9000, section 18.2.
+const MAX_IDLE_TIMEOUT_ID: u64 = 1;
+
+pub struct KeepAlive {
+    /// After so many looks without anything from the replica, it is sent a sign of life.
+    quiet_looks_max: u32,
+    quiet_looks: u32,
+    unanswered_looks: u32,
+    /// Datagrams until the last look at which the replica had been heard.
+    received: u64,
+    sent: u64,
+}
+
+/// What follows from a look.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Due {
+    Nothing,
+    Ping,
+    /// The replica is silent.
+    End,
+}
+
+impl KeepAlive {
+    /// For a connection whose handshake is done.
+    pub fn of(quic: &Connection) -> KeepAlive {
+        let announced = announced_idle_timeout(quic).unwrap_or(CROWD_IDLE_TIMEOUT);
+        KeepAlive::within(announced.min(CROWD_IDLE_TIMEOUT))
+    }
+
+    /// Most of the timeout is left for QUIC to repeat a sign that is lost.
+    fn within(idle_timeout: Duration) -> KeepAlive {
+        KeepAlive {
+            quiet_looks_max: (idle_timeout / 3).div_duration_f32(LOOK_EVERY) as u32,
+            quiet_looks: 0,
+            unanswered_looks: 0,
+            received: 0,
+            sent: 0,
+        }
+    }
+
+    /// Is told how many datagrams the connection has received and sent in all.
+    pub fn look(&mut self, received: u64, sent: u64) -> Due {
+        if received > self.received {
+            (self.received, self.sent) = (received, sent);
+            (self.quiet_looks, self.unanswered_looks) = (0, 0);
+        }
+        self.quiet_looks += 1;
+        self.unanswered_looks += u32::from(sent > self.sent);
+        if self.unanswered_looks >= UNANSWERED_LOOKS_MAX {
+            return Due::End;
+        }
+        // What was sent may have been an acknowledgement, which needs no answer. A sign of life does.
+        match self.unanswered_looks > 0 || self.quiet_looks >= self.quiet_looks_max {
+            true => Due::Ping,
+            false => Due::Nothing,
+        }
+    }
+}
+
+/// The idle timeout of the other side, if it has one. Quinn only shows it in the form in which it has travelled.
+fn announced_idle_timeout(quic: &Connection) -> Option<Duration> {
+    let mut parameters = Vec::new();
+    let announced = quic.crypto_session().transport_parameters().ok()??;
+    announced.write(&mut parameters);
+    let mut rest = &parameters[..];
+    let number = |bytes: &mut &[u8]| VarInt::decode(bytes).ok().map(VarInt::into_inner);
+    loop {
+        let (id, bytes) = (number(&mut rest)?, number(&mut rest)?);
+        if id == MAX_IDLE_TIMEOUT_ID {
+            return number(&mut rest).map(Duration::from_millis);
+        }
+        rest = rest.get(usize::try_from(bytes).ok()?..)?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_acknowledgement_without_an_answer_ends_nothing() {
+        let mut alive = KeepAlive::within(CROWD_IDLE_TIMEOUT);
+        assert_eq!(alive.look(5, 5), Due::Nothing);
+        assert_eq!(alive.look(5, 6), Due::Ping);
+        let later: Vec<Due> = (0..12).map(|_| alive.look(6, 7)).collect();
+        assert!(later.iter().all(|due| *due == Due::Nothing), "{later:?}");
+        assert_eq!(alive.look(6, 7), Due::Ping);
+    }
+}

@@ -1,0 +1,63 @@
+//! Clients that have nothing to say.
+
+use std::time::Duration;
+
+use super::{REPLICA, World};
+use crate::endpoint::{CLIENT_IDLE_TIMEOUT, CLIENT_KEEP_ALIVE, CROWD_FROM, CROWD_IDLE_TIMEOUT};
+
+const CLIENTS: usize = 2 * CROWD_FROM;
+
+fn crowd() -> World {
+    let mut world = World::new(CLIENTS, Duration::from_micros(50));
+    world.until_connected(CLIENTS);
+    pass(&mut world, CLIENT_IDLE_TIMEOUT);
+    world
+}
+
+fn pass(world: &mut World, time: Duration) {
+    let until = world.now + time;
+    world.run_until(|world| world.now >= until);
+}
+
+/// Only the clients have turns: nothing of theirs arrives, and nothing comes back.
+fn pass_without_replica(world: &mut World, time: Duration) {
+    let until = world.now + time;
+    while world.now < until {
+        world.turn_of_clients();
+        world.datagrams.clear();
+        world.now += Duration::from_millis(50);
+    }
+}
+
+#[test]
+fn a_crowd_stays_connected_with_few_signs_of_life() {
+    let mut world = crowd();
+    let (before, begun) = (world.carried, world.counters.handshakes_begun.get());
+    let time = CROWD_IDLE_TIMEOUT + CLIENT_IDLE_TIMEOUT;
+    pass(&mut world, time);
+    assert_eq!(world.clients.connected(), CLIENTS);
+    assert_eq!(world.counters.handshakes_begun.get(), begun);
+    // Each has an answer. The first half show it often, and so may those whose handshakes were under way with the last of them.
+    let signs = (world.carried - before) as f64 / 2.0;
+    let often = signs / time.div_duration_f64(CLIENT_KEEP_ALIVE) / CLIENTS as f64;
+    assert!((0.5..0.7).contains(&often), "{often} of them");
+}
+
+#[test]
+fn a_client_of_a_crowd_soon_gives_up_a_replica_that_does_not_answer() {
+    let mut world = crowd();
+    for at in 0..CLIENTS {
+        let asked = world
+            .clients
+            .clients(at)
+            .change(|core| core.ask_status(REPLICA));
+        assert!(asked.is_some(), "it is connected");
+    }
+    pass_without_replica(
+        &mut world,
+        CLIENT_IDLE_TIMEOUT - CLIENT_KEEP_ALIVE - CLIENT_KEEP_ALIVE / 3,
+    );
+    assert_eq!(world.clients.connected(), CLIENTS);
+    pass_without_replica(&mut world, CLIENT_IDLE_TIMEOUT);
+    assert_eq!(world.clients.connected(), 0);
+}
