@@ -76,6 +76,8 @@ pub struct Counters {
     pub gateway_over_limit_clients: Counter,
     /// Connections closed because they sent invalid frames or messages.
     pub protocol_violations: Counter,
+    /// Packets that were sent twice, because their path is long and loses some.
+    pub udp_copied_packets: Counter,
 }
 
 /// Of each lane: frames and bytes sent, frames and bytes received.
@@ -159,6 +161,7 @@ impl Counters {
             self.gateway_over_limit_clients.get(),
         );
         report(metrics::PROTOCOL_VIOLATIONS, self.protocol_violations.get());
+        report(metrics::UDP_COPIED_PACKETS, self.udp_copied_packets.get());
         self.socket.report_metrics(report);
         report(metrics::PROCESS_CPU_US, process_cpu_us());
         report(metrics::PROCESS_SLEEPS, process_sleeps());

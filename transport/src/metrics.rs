@@ -116,7 +116,9 @@ synod_engine::define_metrics! {
     UDP_SENDS: Counter, Times;
     /// Packets sent to peers and clients.
     UDP_SENT_PACKETS: Counter, Packets;
-    /// System calls that received packets from peers and clients.
+    /// Those of them that were copies, sent because a long path loses packets at random.
+    UDP_COPIED_PACKETS: Counter, Packets;
+    /// Times that packets from peers and clients were received. Without io_uring, each is a system call.
     UDP_RECEIVES: Counter, Times;
     /// Packets received from peers and clients.
     UDP_RECEIVED_PACKETS: Counter, Packets;

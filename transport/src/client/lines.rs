@@ -100,7 +100,15 @@ impl Lines {
         let socket = self.write(at);
         let response = self.connections.respond(at, self.now);
         if let (Some(socket), Some((transmit, contents))) = (socket, response) {
+            self.copy((at, socket), &transmit, &contents);
             self.responses.push_back((socket, transmit, contents));
+        }
+    }
+
+    /// Sends datagrams once more, if their path calls for that.
+    fn copy(&mut self, (at, socket): (usize, usize), transmit: &Transmit, contents: &[u8]) {
+        if let Some((copy, contents)) = self.connections.copy((at, self.now), transmit, contents) {
+            self.responses.push_back((socket, copy, contents));
         }
     }
 
@@ -198,6 +206,7 @@ impl Lines {
             let (which, packets_max) = ((at, self.now), self.packets_max);
             let transmit = self.connections.transmit(which, packets_max, buffer);
             if let Some(transmit) = transmit {
+                self.copy((at, socket), &transmit, buffer);
                 return Some((socket, transmit));
             }
         }

@@ -10,6 +10,7 @@ use super::client::ClientStream;
 use super::endpoint::Received;
 use super::greeting::{ClientGreeting, PeerGreeting};
 use super::peer::PeerStreams;
+use super::redundancy::{PathState, ROUND_TRIP_MIN, Redundancy};
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;
@@ -20,6 +21,7 @@ pub struct Connection<S = Stage> {
     pub stage: S,
     /// When the current stage has to be over, and how long it may take.
     pub limit: Option<(Instant, Duration)>,
+    redundancy: Redundancy,
 }
 
 /// What the other side or the time has done to a connection.
@@ -173,6 +175,7 @@ impl<S> Connections<S> {
             quic,
             stage,
             limit: None,
+            redundancy: Redundancy::default(),
         }));
         self.note_event(at);
     }
@@ -298,6 +301,28 @@ impl<S> Connections<S> {
             }
         }
         transmit
+    }
+
+    /// A copy of what this connection has just written, if its path calls for one.
+    pub fn copy(
+        &mut self,
+        (at, now): (usize, Instant),
+        transmit: &Transmit,
+        contents: &[u8],
+    ) -> Option<(Transmit, Vec<u8>)> {
+        let Connection {
+            quic, redundancy, ..
+        } = self.get_mut(at)?;
+        let round_trip_min = quic.min_rtt();
+        let path = || PathState {
+            lost_packets: quic.stats().path.lost_packets,
+            round_trip: quic.rtt(),
+            round_trip_min,
+        };
+        // Until the handshake is done, QUIC limits what is sent to an address that may be forged.
+        let is_long = round_trip_min >= ROUND_TRIP_MIN && !quic.is_handshaking();
+        let copies = is_long && redundancy.copies(now, transmit.size, path);
+        copies.then(|| (Transmit { ..*transmit }, contents[..transmit.size].to_vec()))
     }
 
     /// What QUIC has to say at once to what was received, such as an acknowledgement that is due. Usually that is nothing.

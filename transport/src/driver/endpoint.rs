@@ -32,6 +32,7 @@ use crate::identity::{Identity, replica_name};
 use crate::limits::Limits;
 use crate::paths::Paths;
 use crate::rate_limited_log::RateLimitedLog;
+use crate::socket_counters::packets_in;
 use crate::version::Role;
 use crate::{MTU_MIN, TransportConfig, TransportError};
 
@@ -204,8 +205,19 @@ impl Endpoint {
         if let Some(connection) = self.connections.get_mut(at) {
             connection.write();
         }
-        let response = self.connections.respond(at, self.now);
-        self.responses.extend(response);
+        if let Some((transmit, contents)) = self.connections.respond(at, self.now) {
+            self.copy(at, &transmit, &contents);
+            self.responses.push_back((transmit, contents));
+        }
+    }
+
+    /// Sends datagrams once more, if their path calls for that.
+    fn copy(&mut self, at: usize, transmit: &Transmit, contents: &[u8]) {
+        if let Some(copy) = self.connections.copy((at, self.now), transmit, contents) {
+            let packets = packets_in(transmit.size, transmit.segment_size);
+            self.counters.udp_copied_packets.add(packets);
+            self.responses.push_back(copy);
+        }
     }
 
     fn respond(&mut self, transmit: Transmit, contents: Vec<u8>) {
@@ -276,9 +288,9 @@ impl Endpoint {
             let connection = self.connections.get_mut(at).expect("it is listed");
             connection.write();
             let (which, packets_max) = ((at, self.now), self.packets_max);
-            let transmit = self.connections.transmit(which, packets_max, buffer);
-            if transmit.is_some() {
-                return transmit;
+            if let Some(transmit) = self.connections.transmit(which, packets_max, buffer) {
+                self.copy(at, &transmit, buffer);
+                return Some(transmit);
             }
         }
         None

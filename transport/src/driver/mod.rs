@@ -17,6 +17,7 @@ mod greeting;
 mod links;
 mod network;
 mod peer;
+mod redundancy;
 mod refusals;
 mod renewals;
 mod ring;

@@ -88,6 +88,33 @@ fn control_frames_overtake_values_that_wait_for_the_path() {
     assert_eq!(world.received(1, 0, Lane::Control), 1);
 }
 
+/// Of 2,000 frames over a path that loses 2 % of its packets: those that took longer than the path does, and the copies sent.
+fn late_and_copied(delay: Duration) -> (usize, u64) {
+    let mut world = World::new(2, 5);
+    world.path.delay = delay;
+    world.run(SECOND, false);
+    world.path.lost_percent = 2;
+    let frames_under_way = (delay.as_millis() / 2) as u64;
+    let late = (1..=3_000_u64).filter(|sent| {
+        world.send_frame(0, 1, Lane::Data, 200);
+        world.run(millis(2), false);
+        *sent > 1_000 && world.received(1, 0, Lane::Data) + frames_under_way < *sent
+    });
+    let late = late.count();
+    (
+        late,
+        world.sum(|counters| counters.udp_copied_packets.get()),
+    )
+}
+
+/// Without copies, two thirds of the frames wait for one that was lost.
+#[test]
+fn on_a_long_path_few_frames_wait_for_a_lost_packet() {
+    let (late, copied) = late_and_copied(millis(50));
+    assert!(late < 300 && copied > 2_000, "{late} late, {copied} copies");
+    assert_eq!(late_and_copied(millis(2)).1, 0, "a short path");
+}
+
 #[test]
 fn a_path_that_shrinks_delays_frames_and_stops_none() {
     let mut world = World::new(2, 3);
