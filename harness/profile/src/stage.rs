@@ -4,7 +4,7 @@ use synod_records::profile::Stage;
 
 /// The stage of a stack whose outermost frame comes first: the first match from the leaf up. What no row knows is
 /// `Other`. A sample in the kernel is read by the kernel's frames alone: what no row knows of it is `KernelOther`,
-/// and never its caller's.
+/// and never its caller's. Only io_uring serves both disk and network, so there the caller decides.
 pub fn of(frames: &[&str]) -> Stage {
     let in_kernel = frames
         .iter()
@@ -16,7 +16,11 @@ pub fn of(frames: &[&str]) -> Stage {
         _ => (Stage::KernelOther, &frames[frames.len() - depth..]),
     };
     let known = readable.iter().rev().find_map(|frame| of_frame(frame));
-    known.unwrap_or(unknown)
+    let is_for_network = || frames.iter().any(|frame| frame.contains(NETWORK_RING));
+    match known {
+        Some(Stage::KernelDisk) if is_for_network() => Stage::KernelNetwork,
+        known => known.unwrap_or(unknown),
+    }
 }
 
 /// Whether a row names the leaf itself, or the stage is its callers'.
@@ -27,12 +31,16 @@ pub fn knows(leaf: &str) -> bool {
 /// What kernel frames end with in collapsed stacks, as Brendan Gregg's stackcollapse-perf marks them.
 pub const KERNEL_MARK: &str = "_[k]";
 
+/// The module through which a replica receives and sends with io_uring.
+const NETWORK_RING: &str = "synod_transport::driver::ring";
+/// How the functions of that library begin. Many other names contain this, such as those of strings and of io_uring.
+const RING_LIBRARY: &str = "ring::";
+
 /// User space: what a function's name contains. The first row that matches a frame counts, so the specific ones stand
 /// before the modules that they are in.
 const FUNCTIONS: &[(&str, Stage)] = &[
     // Cryptography, whichever library does it.
     ("rustls", Stage::Crypto),
-    ("ring::", Stage::Crypto),
     ("ring_core", Stage::Crypto),
     ("aws_lc", Stage::Crypto),
     ("aes_", Stage::Crypto),
@@ -186,6 +194,9 @@ const KERNEL: &[(&str, Stage)] = &[
 fn of_frame(frame: &str) -> Option<Stage> {
     let rows = match frame.strip_suffix(KERNEL_MARK) {
         Some(name) => KERNEL.iter().find(|(start, _)| name.starts_with(start)),
+        None if frame.trim_start_matches('<').starts_with(RING_LIBRARY) => {
+            return Some(Stage::Crypto);
+        }
         None => FUNCTIONS.iter().find(|(part, _)| frame.contains(part)),
     };
     rows.map(|(_, stage)| *stage)
@@ -197,6 +208,24 @@ mod tests {
 
     fn of(stack: &str) -> Stage {
         super::of(&stack.split(';').collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_ring_is_told_from_the_library_of_that_name_and_belongs_to_its_user() {
+        let enter = "do_syscall_64_[k];__do_sys_io_uring_enter_[k]";
+        let (disk, network) = ("synod_storage::backend::uring::submit", NETWORK_RING);
+        assert_eq!(of(&format!("{network};{enter}")), Stage::KernelNetwork);
+        assert_eq!(of(&format!("{disk};{enter}")), Stage::KernelDisk);
+        assert_eq!(
+            of(&format!("{disk};io_uring::submit::enter")),
+            Stage::Persist
+        );
+        assert_eq!(of(&format!("{network}::Ring::reap")), Stage::Quic);
+        assert_eq!(of("alloc::string::String::push"), Stage::Other);
+        assert_eq!(
+            of("<ring::aead::Tag as core::convert::AsRef>::as_ref"),
+            Stage::Crypto
+        );
     }
 
     #[test]
