@@ -205,9 +205,10 @@ impl Endpoint {
         if let Some(connection) = self.connections.get_mut(at) {
             connection.write();
         }
-        if let Some((transmit, contents)) = self.connections.respond(at, self.now) {
-            self.copy(at, &transmit, &contents);
-            self.responses.push_back((transmit, contents));
+        if let Some(response) = self.connections.respond(at, self.now) {
+            let (transmit, contents) = &response;
+            self.copy(at, transmit, contents);
+            self.responses.push_back(response);
         }
     }
 
