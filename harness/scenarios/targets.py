@@ -2,7 +2,7 @@
 """Measures what Synod wants to be, row by row, and compares each figure with its target.
 
     cargo build --release -p synod-harness --bin synod
-    harness/scenarios/targets.py                        # all rows: about an hour and a half, on a quiet machine
+    harness/scenarios/targets.py                        # all rows: about two hours, on a quiet machine
     harness/scenarios/targets.py --only narrow,kills    # these rows
     harness/scenarios/targets.py --list                 # the rows, with the minutes that each takes
 
@@ -18,92 +18,16 @@ import json
 import os
 import pathlib
 import statistics
-import subprocess
 import sys
 
-SYNOD = ("synod", "quic")
+sys.dont_write_bytecode = True
+from runs import SYNOD, Runs, at_least, at_most, cpu, median, p50, p99, tail, throughput
+
 TCP = ("raft-rs", "tcp")
 TLS = ("raft-rs", "tls")
 ETCD = ("etcd", None)
 # The key-value store, whose values have 100 bytes.
 STORE = ["--state-machine", "kv", "--payload", 100]
-# A run that takes so much longer than its load has failed.
-SPARE_S = 600
-
-
-class Runs:
-    """Runs `synod run` and returns what it measured."""
-
-    def __init__(self, arguments):
-        self.arguments = arguments
-        self.failures = []
-        self.last = None
-        # What every command is started by, if by anything.
-        self.prefix = []
-
-    def call(self, command, seconds):
-        """What a command of synod prints as JSON."""
-        data = self.arguments.data or self.arguments.out / "data"
-        command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
-        command = [*self.prefix, self.arguments.synod, *map(str, command)]
-        print("  ", " ".join(command[1:]), file=sys.stderr, flush=True)
-        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=seconds + SPARE_S)
-        try:
-            return json.loads(done.stdout)
-        except ValueError:
-            raise SystemExit(f"{' '.join(command)} failed:\n{done.stderr[-2000:]}")
-
-    def run(self, flags, subject=SYNOD, seconds=5, warmup=2):
-        system, transport = subject
-        command = ["run", "--system", system, *(["--transport", transport] if transport else []), "--warmup", warmup, *flags]
-        if self.arguments.programs and subject != SYNOD:
-            command += ["--programs", self.arguments.programs]
-        result = self.call(command, seconds)
-        self.failures += result["problems"]
-        # A run that is confined to one core names another machine than the rest of its table.
-        self.last = self.last if self.prefix else result
-        return result
-
-    def several(self, flags, subjects=(SYNOD,), **times):
-        """A list of results for each subject. They take turns, and each round begins with another one."""
-        results = {subject: [] for subject in subjects}
-        for nth in range(self.arguments.repeat):
-            for at in range(len(subjects)):
-                subject = subjects[(nth + at) % len(subjects)]
-                results[subject].append(self.run(flags, subject, **times))
-        return [results[subject] for subject in subjects]
-
-
-def median(results, figure):
-    return statistics.median(figure(result) for result in results)
-
-
-def throughput(result):
-    return result["throughput_per_s"]
-
-
-def cpu(result):
-    return result["replica_cpu_us_per_command"]
-
-
-def p50(result):
-    return result["latency_us"]["p50"]
-
-
-def p99(result):
-    return result["latency_us"]["p99"]
-
-
-def tail(result):
-    return p99(result) / p50(result)
-
-
-def at_least(target, value):
-    return {"value": round(value, 3), "target": f">= {target}", "met": value >= target}
-
-
-def at_most(target, value):
-    return {"value": round(value, 3), "target": f"<= {target}", "met": value <= target}
 
 
 def against_rafts(network, payload, least):
@@ -323,13 +247,20 @@ def own_connections(clients, outstanding):
     return ["--clients", clients, "--connections", clients, "--outstanding", outstanding]
 
 
-def many_clients(runs):
-    """Each client has its own connections, as if it were a process of its own."""
+def shared_connections(clients, outstanding):
+    return ["--clients", clients, "--outstanding", outstanding]
+
+
+def many_clients(runs, flags=own_connections):
+    """Each client has its own connections, as if it were a process of its own, or they share a few, as the library has them do."""
     times = {"seconds": 3, "warmup": 1}
-    synod, etcd = runs.several(own_connections(256, 256), (SYNOD, ETCD), **times)
-    (fewer,) = runs.several(own_connections(64, 256), **times)
-    (more,) = runs.several(own_connections(1024, 1024), **times)
+    synod, etcd = runs.several(flags(256, 256), (SYNOD, ETCD), **times)
+    (fewer,) = runs.several(flags(64, 256), **times)
+    (more,) = runs.several(flags(1024, 1024), **times)
+    counters = synod[0]["replica_counters"]
+    packets = sum(counters[f"udp_{way}_packets"] - counters[f"link_{way}_packets"] for way in ("sent", "received"))
     return {
+        "256 x 1: packets per command": at_most(2.3, packets / synod[0]["acknowledged_total"]),
         "256 x 1: commands/s": at_least(60_000, median(synod, throughput)),
         "256 x 1: commands/s / etcd": at_least(8, median(synod, throughput) / median(etcd, throughput)),
         "256 x 1: replica CPU per command, us": at_most(15, median(synod, cpu)),
@@ -337,6 +268,39 @@ def many_clients(runs):
         "64 x 4: commands/s": at_least(110_000, median(fewer, throughput)),
         "1,024 x 1: commands/s": at_least(60_000, median(more, throughput)),
     }
+
+
+def crowd(runs):
+    """Ten thousand clients in an open loop. A rate that is not held is a problem of its run."""
+    figures = {}
+    for connections in (4, 10_000):
+        (results,) = runs.several(["--clients", 10_000, "--connections", connections, "--rate", 20_000])
+        figures[f"{connections:,} connections: p99, ms"] = at_most(50, median(results, p99) / 1000)
+    return figures
+
+
+def idle(runs):
+    """What 10,000 connections cost that have next to nothing to say, beyond what four do."""
+    few, many = (runs.run(["--clients", count, "--connections", count, "--rate", 10], seconds=45) for count in (4, 10_000))
+    memory = [max(replica["memory_bytes"] for replica in result["minutes"][0]["replicas"]) for result in (few, many)]
+    cores = [cpu(result) * throughput(result) / 1e6 for result in (few, many)]
+    return {
+        "memory of the leader per connection, KiB": at_most(32, (memory[1] - memory[0]) / 1024 / 10_000),
+        "CPU of all replicas, % of a core": at_most(2, 100 * (cores[1] - cores[0])),
+    }
+
+
+def probes(runs):
+    """The bytes that cross the loopback interface for each connection, beyond those at the smallest packet size, which needs no probe."""
+
+    def kilobytes(mtu):
+        counter = pathlib.Path("/sys/class/net/lo/statistics/tx_bytes")
+        before = int(counter.read_text())
+        result = runs.run(["--clients", 256, "--connections", 256, "--rate", 10, "--mtu", mtu], seconds=12)
+        return (int(counter.read_text()) - before) / 1000 / result["replica_counters"]["gateway_accepted"]
+
+    none = kilobytes(1200)
+    return {f"at {mtu:,} bytes, both directions, kB": at_most(most, kilobytes(mtu) - none) for mtu, most in ((1472, 4), (65_000, 70))}
 
 
 def greedy(runs):
@@ -387,6 +351,10 @@ ROWS = [
     ("reads-kill", "loopback, reads after SIGKILL of the leader, with leases", 1, reads_after_kill),
     ("replaced", "loopback, all replicas are replaced at half the peak", 5, replaced),
     ("clients", "loopback, clients with their own connections", 3, many_clients),
+    ("sessions", "loopback, clients that share connections", 3, lambda runs: many_clients(runs, shared_connections)),
+    ("crowd", "loopback, 10,000 clients, 20,000 commands/s", 4, crowd),
+    ("idle", "loopback, 10,000 idle connections", 2, idle),
+    ("probes", "loopback, probes of the packet size", 1, probes),
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
     ("returns", "loopback, hundreds of clients come back at once", 6, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),

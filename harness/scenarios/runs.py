@@ -1,0 +1,85 @@
+"""Runs of `synod` for targets.py, and the figures of their results."""
+
+import json
+import statistics
+import subprocess
+import sys
+
+SYNOD = ("synod", "quic")
+# A run that takes so much longer than its load has failed.
+SPARE_S = 600
+
+
+class Runs:
+    """Runs `synod run` and returns what it measured."""
+
+    def __init__(self, arguments):
+        self.arguments = arguments
+        self.failures = []
+        self.last = None
+        # What every command is started by, if by anything.
+        self.prefix = []
+
+    def call(self, command, seconds):
+        """What a command of synod prints as JSON."""
+        data = self.arguments.data or self.arguments.out / "data"
+        command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
+        command = [*self.prefix, self.arguments.synod, *map(str, command)]
+        print("  ", " ".join(command[1:]), file=sys.stderr, flush=True)
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=seconds + SPARE_S)
+        try:
+            return json.loads(done.stdout)
+        except ValueError:
+            raise SystemExit(f"{' '.join(command)} failed:\n{done.stderr[-2000:]}")
+
+    def run(self, flags, subject=SYNOD, seconds=5, warmup=2):
+        system, transport = subject
+        command = ["run", "--system", system, *(["--transport", transport] if transport else []), "--warmup", warmup, *flags]
+        if self.arguments.programs and subject != SYNOD:
+            command += ["--programs", self.arguments.programs]
+        result = self.call(command, seconds)
+        self.failures += result["problems"]
+        # A run that is confined to one core names another machine than the rest of its table.
+        self.last = self.last if self.prefix else result
+        return result
+
+    def several(self, flags, subjects=(SYNOD,), **times):
+        """A list of results for each subject. They take turns, and each round begins with another one."""
+        results = {subject: [] for subject in subjects}
+        for nth in range(self.arguments.repeat):
+            for at in range(len(subjects)):
+                subject = subjects[(nth + at) % len(subjects)]
+                results[subject].append(self.run(flags, subject, **times))
+        return [results[subject] for subject in subjects]
+
+
+def median(results, figure):
+    return statistics.median(figure(result) for result in results)
+
+
+def throughput(result):
+    return result["throughput_per_s"]
+
+
+def cpu(result):
+    return result["replica_cpu_us_per_command"]
+
+
+def p50(result):
+    return result["latency_us"]["p50"]
+
+
+def p99(result):
+    return result["latency_us"]["p99"]
+
+
+def tail(result):
+    return p99(result) / p50(result)
+
+
+def at_least(target, value):
+    return {"value": round(value, 3), "target": f">= {target}", "met": value >= target}
+
+
+def at_most(target, value):
+    return {"value": round(value, 3), "target": f"<= {target}", "met": value <= target}
