@@ -211,7 +211,7 @@ pub const BUGS: &[Bug] = &[
         LIVENESS,
         &[edit(
             CLIENT_LINE,
-            "(is_there && «!std::mem::replace(&mut self.was_patient, true)»).then_some(PATIENCE)",
+            "received > 0 && «!std::mem::replace(&mut self.was_patient, true)»",
             "false",
         )],
     ),
