@@ -280,13 +280,15 @@ def crowd(runs):
 
 
 def idle(runs):
-    """What 10,000 connections cost that have next to nothing to say, beyond what four do."""
-    few, many = (runs.run(["--clients", count, "--connections", count, "--rate", 10], seconds=45) for count in (4, 10_000))
+    """What 10,000 connections cost that have next to nothing to say, beyond what four do. There is one replica, since clients of
+    a cluster take minutes to make their spare connections."""
+    flags = ["--replicas", 1, "--rate", 10]
+    few, many = (runs.run([*flags, "--clients", count, "--connections", count], seconds=45) for count in (4, 10_000))
     memory = [max(replica["memory_bytes"] for replica in result["minutes"][0]["replicas"]) for result in (few, many)]
     cores = [cpu(result) * throughput(result) / 1e6 for result in (few, many)]
     return {
-        "memory of the leader per connection, KiB": at_most(32, (memory[1] - memory[0]) / 1024 / 10_000),
-        "CPU of all replicas, % of a core": at_most(2, 100 * (cores[1] - cores[0])),
+        "memory per connection, KiB": at_most(32, (memory[1] - memory[0]) / 1024 / 10_000),
+        "CPU, % of a core": at_most(2, 100 * (cores[1] - cores[0])),
     }
 
 

@@ -3,7 +3,7 @@
 //! Each sign of life costs the replica as much as a command. So a replica that has many clients announces a long idle timeout, and
 //! these need few signs. What a client has sent must be answered soon all the same.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quinn_proto::coding::Codec;
 use quinn_proto::{Connection, VarInt};
@@ -12,6 +12,8 @@ use crate::endpoint::{CLIENT_KEEP_ALIVE, CROWD_IDLE_TIMEOUT};
 
 /// The time between two looks at a connection.
 pub const LOOK_EVERY: Duration = CLIENT_KEEP_ALIVE;
+/// The connections of a process are looked at together, at such intervals: to wake a process costs more than a sign of life does.
+const TICK: Duration = Duration::from_millis(50);
 /// A replica is given up at this look, counted from the first at which it owed an answer.
 const UNANSWERED_LOOKS_MAX: u32 = 4;
 /// RFC 9000, section 18.2.
@@ -73,6 +75,12 @@ impl KeepAlive {
     }
 }
 
+/// The last tick that is not after `time`, of those that began at `origin`.
+pub fn on_tick(origin: Instant, time: Instant) -> Instant {
+    let since_tick = (time - origin).as_nanos() % TICK.as_nanos();
+    time - Duration::from_nanos(since_tick as u64)
+}
+
 /// The idle timeout of the other side, if it has one. Quinn only shows it in the form in which it has travelled.
 fn announced_idle_timeout(quic: &Connection) -> Option<Duration> {
     let mut parameters = Vec::new();
@@ -92,6 +100,16 @@ fn announced_idle_timeout(quic: &Connection) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn looks_that_are_almost_together_come_together_and_keep_their_distance() {
+        let (origin, ms) = (Instant::now(), Duration::from_millis);
+        let next = |now_ms| on_tick(origin, origin + ms(now_ms) + LOOK_EVERY) - origin;
+        assert_eq!(
+            [100, 101, 149, 150].map(next),
+            [1_600, 1_600, 1_600, 1_650].map(ms)
+        );
+    }
 
     #[test]
     fn an_acknowledgement_without_an_answer_ends_nothing() {

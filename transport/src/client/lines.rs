@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use quinn_proto::{ConnectionHandle, Transmit, VarInt};
 
-use super::keep_alive::LOOK_EVERY;
+use super::keep_alive::{LOOK_EVERY, on_tick};
 use super::line::Line;
 use super::orders::Call;
 use super::shared::Shared;
@@ -26,6 +26,7 @@ const RESPONSES_MAX: usize = 64;
 pub struct Lines {
     /// The time of the current turn.
     now: Instant,
+    began_at: Instant,
     connections: Connections<Line>,
     /// The connection for which the last datagram came, if it has not been looked at since.
     current: Option<usize>,
@@ -52,6 +53,7 @@ impl Lines {
         let quic = quinn_proto::Endpoint::new(Arc::new(config), None, !may_fragment, seed);
         Lines {
             now,
+            began_at: now,
             connections: Connections::new(quic),
             current: None,
             calls: HashMap::new(),
@@ -265,7 +267,9 @@ impl Lines {
             && until <= self.now
         {
             match connection.stage.expire(&mut connection.quic, timeout) {
-                Ok((more, in_all)) => connection.limit = Some((self.now + more, in_all)),
+                Ok((more, in_all)) => {
+                    connection.limit = Some((on_tick(self.began_at, self.now + more), in_all));
+                }
                 Err(end) => self.close_one(at, end),
             }
         }
