@@ -116,9 +116,11 @@ pub enum Fault {
     ConnectStorm,
     /// The other replicas and some clients lose a leader that has a lease, and other clients go on asking it.
     HiddenLeader,
+    /// A client reads nothing for a while, and then everything that has waited for it.
+    SlowClient,
 }
 
-const FAULTS: usize = 55;
+const FAULTS: usize = 56;
 
 impl Fault {
     pub const ALL: [Fault; FAULTS] = [
@@ -177,6 +179,7 @@ impl Fault {
         Fault::VoterChange,
         Fault::ConnectStorm,
         Fault::HiddenLeader,
+        Fault::SlowClient,
     ];
 
     /// The names used on the command line.
@@ -237,6 +240,7 @@ impl Fault {
             Fault::VoterChange => "voter-change",
             Fault::ConnectStorm => "connect-storm",
             Fault::HiddenLeader => "hidden-leader",
+            Fault::SlowClient => "slow-client",
         }
     }
 

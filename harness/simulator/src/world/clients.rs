@@ -358,6 +358,7 @@ impl<S: Seams> World<S> {
                 self.client_acts(index);
             }
             Fault::ClientDisconnect => self.disconnect_client(index),
+            Fault::SlowClient => self.stop_reading(index),
             Fault::SharedSession => self.share_session(index),
             Fault::StatusFlood => self.flood_status(),
             Fault::LateRequest => self.send_again(index),
@@ -369,6 +370,17 @@ impl<S: Seams> World<S> {
                 }
             }
             _ => self.flood(),
+        }
+    }
+
+    /// A connection keeps its order, so whatever comes waits until this time.
+    fn stop_reading(&mut self, index: usize) {
+        self.strikes.note(Fault::SlowClient);
+        self.trace_line(format_args!("client {index} stops reading"));
+        let until = self.now + self.faults[Fault::SlowClient as usize].below(2_000 * MS);
+        let connections = self.connections.iter_mut();
+        for known in connections.filter(|known| known.client == Some(index)) {
+            known.last_to_client = known.last_to_client.max(until);
         }
     }
 

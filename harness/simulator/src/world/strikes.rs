@@ -76,7 +76,8 @@ fn is_scheduled(fault: Fault) -> bool {
         | Fault::Transfer
         | Fault::VoterChange
         | Fault::ConnectStorm
-        | Fault::HiddenLeader => true,
+        | Fault::HiddenLeader
+        | Fault::SlowClient => true,
     }
 }
 
@@ -144,6 +145,7 @@ impl<S: Seams> World<S> {
             | Fault::StatusFlood
             | Fault::Visitors
             | Fault::LateRequest
+            | Fault::SlowClient
             | Fault::Overload => self.strike_clients(fault),
             Fault::Loss
             | Fault::Duplication
