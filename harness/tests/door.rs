@@ -66,6 +66,26 @@ fn strangers_at_every_door_do_not_keep_a_restarted_replica_out() {
     assert!(waited < 5.0, "{waited} s");
 }
 
+#[test]
+fn clients_that_come_in_crowds_or_never_read_cost_the_others_no_command() {
+    let _turn = one_at_a_time();
+    let out = directory();
+    let load = ["--outstanding", "4", "--seconds", "4", "--warmup", "0"];
+    let storm = ["--fault", "connect-storm leader at 500ms for 3s"];
+    let slow = ["--fault", "slow-clients all at 500ms for 3s"];
+    let finished = measured(out.path(), &[&load[..], &storm, &slow].concat());
+    let result = finished.json();
+    for key in ["failed", "lost", "duplicated", "disordered", "diverged"] {
+        assert_eq!(result[key], 0, "{key}: {}", finished.stderr);
+    }
+    for nth in 0..2 {
+        assert_eq!(result["faults"][nth]["took_effect"], true, "{result}");
+    }
+    // More than the slow ones alone.
+    let accepted = result["replica_counters"][metrics::GATEWAY_ACCEPTED.name].as_u64();
+    assert!(accepted > Some(40), "the crowd never came: {accepted:?}");
+}
+
 /// The measure itself, as `cargo test --release -p synod-harness --test cli door:: -- --ignored --nocapture` takes it: at half of
 /// what the machine does, the 99th percentile with strangers against that without, with the same restart in both.
 #[test]

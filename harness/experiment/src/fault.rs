@@ -90,8 +90,12 @@ pub enum Verb {
     Mute,
     /// Packets from and to the replica wait, and then arrive all at once.
     Hold,
-    /// 3,000 first packets of handshakes a second arrive at its port, and no handshake is completed.
+    /// 5,000 first packets of handshakes a second arrive at its port, and no handshake is completed.
     Flood,
+    /// A hundred clients connect to it at the same moment and leave, twice a second.
+    ConnectStorm,
+    /// Eight clients ask it a hundred times a second each, and never read an answer.
+    SlowClients,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,7 +129,7 @@ pub enum Lane {
 
 impl Verb {
     /// With the words that older scripts have.
-    const NAMES: [(Verb, &'static str); 20] = [
+    const NAMES: [(Verb, &'static str); 22] = [
         (Verb::Kill, "kill"),
         (Verb::Terminate, "terminate"),
         (Verb::Transfer, "transfer"),
@@ -146,6 +150,8 @@ impl Verb {
         (Verb::Hold, "hold"),
         (Verb::Flood, "flood"),
         (Verb::Flood, "crowd"),
+        (Verb::ConnectStorm, "connect-storm"),
+        (Verb::SlowClients, "slow-clients"),
     ];
 
     pub fn name(self) -> &'static str {
@@ -179,6 +185,11 @@ impl Verb {
     /// Whether it is over by itself.
     pub fn ends_itself(self) -> bool {
         self.ends_process() || self == Verb::Transfer
+    }
+
+    /// Whether somebody calls the replica who should not.
+    pub fn is_of_callers(self) -> bool {
+        matches!(self, Verb::Flood | Verb::ConnectStorm | Verb::SlowClients)
     }
 
     /// Whether links are impaired.
@@ -244,7 +255,7 @@ impl Fault {
     }
 
     pub fn lane(&self) -> Lane {
-        match self.is_of_links() || self.verb() == Some(Verb::Flood) {
+        match self.is_of_links() || self.verb().is_some_and(Verb::is_of_callers) {
             true => Lane::Network,
             false => Lane::Replicas,
         }

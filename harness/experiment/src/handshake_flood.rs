@@ -8,8 +8,8 @@ use std::thread::JoinHandle;
 use anyhow::Context;
 use synod_transport::Flood;
 
-/// 29 Mbit/s.
-const PACKETS_PER_S: u32 = 3_000;
+/// 48 Mbit/s.
+const PACKETS_PER_S: u32 = 5_000;
 const PORTS: usize = 64;
 
 /// In a thread of its own. It ends when this is dropped.

@@ -121,9 +121,9 @@ impl Injector<'_> {
             let of_lane = faults.iter().filter(|fault| fault.lane() == lane);
             of_lane.cloned().collect()
         };
-        let addresses = cluster.layout.addresses.clone();
+        let layout = cluster.layout;
         let mut replicas = ReplicaLane::new(&scene, cluster, counters);
-        let mut network = NetworkLane::new(&scene, links, addresses);
+        let mut network = NetworkLane::new(&scene, links, layout);
         let (of_replicas, of_network) = (of(Lane::Replicas), of(Lane::Network));
         let done = tokio::try_join!(
             scene.run(&of_replicas, &mut replicas),

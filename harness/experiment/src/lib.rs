@@ -19,6 +19,7 @@
     deny(clippy::print_stdout, clippy::print_stderr, clippy::unwrap_used)
 )]
 
+mod bad_clients;
 pub mod chaos;
 pub mod cluster;
 pub mod compare;

@@ -64,9 +64,13 @@ pub enum Family {
     /// Packets from and to one replica are held back, and then arrive all at once
     #[value(alias = "clog")]
     Hold,
-    /// 3,000 handshakes a second begin at the port of one replica, and none is completed
+    /// 5,000 handshakes a second begin at the port of one replica, and none is completed
     #[value(alias = "strangers")]
     Flood,
+    /// A hundred clients connect to one replica at the same moment and leave, twice a second
+    ConnectStorm,
+    /// Eight clients ask one replica again and again, and never read an answer
+    SlowClients,
 }
 
 impl Family {
@@ -95,6 +99,7 @@ impl Family {
             Family::Freeze | Family::SlowDisk | Family::BlockLog => 500..3_000,
             Family::Isolate | Family::OneWay | Family::Partial => 500..4_000,
             Family::Loss | Family::Duplicate | Family::Delay | Family::Flood => 1_000..4_000,
+            Family::ConnectStorm | Family::SlowClients => 1_000..4_000,
             Family::Hold => 200..1_500,
         }
     }
@@ -145,6 +150,8 @@ impl Family {
             Family::Isolate => Verb::Isolate,
             Family::Hold => Verb::Hold,
             Family::Flood => Verb::Flood,
+            Family::ConnectStorm => Verb::ConnectStorm,
+            Family::SlowClients => Verb::SlowClients,
         };
         Action::Replicas(verb, who)
     }

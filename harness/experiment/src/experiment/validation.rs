@@ -218,8 +218,8 @@ impl Experiment {
             ),
             Some(Verb::PowerCut) => power::impossible(),
             Some(Verb::Freeze | Verb::SlowDisk) => loop_disks::impossible(),
-            Some(Verb::Flood) if transport != Transport::Quic => {
-                Some("handshakes are flooded only at QUIC ports".into())
+            Some(verb) if verb.is_of_callers() && transport != Transport::Quic => {
+                Some("its handshakes and clients speak only QUIC".into())
             }
             Some(Verb::Transfer) if !is_ours => {
                 Some("only leaders of Synod over QUIC can be told to hand over".into())
@@ -253,7 +253,9 @@ impl Experiment {
             (Some(Verb::Transfer), _) => {
                 Some("only leaders on this machine are told to hand over; `terminate leader` works")
             }
-            (Some(Verb::Flood), _) => Some("handshakes are flooded only at ports of this machine"),
+            (Some(verb), _) if verb.is_of_callers() => {
+                Some("only ports of this machine are called")
+            }
             (Some(Verb::Hold), _) | (None, Action::Duplicate(_) | Action::Delay(_)) => {
                 Some("the packet filter of a host drops packets, and does nothing else to them")
             }

@@ -1,7 +1,6 @@
-//! Faults of the network: links that are cut or bad, and floods of handshakes.
+//! Faults of the network: links that are cut or bad, floods of handshakes, and clients that misbehave.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use synod_engine::ids::ReplicaId;
@@ -10,8 +9,10 @@ use synod_process::random::Random;
 use tokio::time::{Instant, sleep};
 
 use super::{Begun, Effect, FaultLane, POLL, Scene};
+use crate::bad_clients::{BadClients, Callee, Misbehaviour};
 use crate::fault::{Action, Fault, Partition, Verb, Who};
 use crate::handshake_flood::HandshakeFlood;
+use crate::layout::Layout;
 use crate::links::{Affected, Impairment, Impairments, LinkId, Links};
 
 /// How much longer a drawn fault waits for packets that it can meet.
@@ -30,7 +31,7 @@ const CUT: Impairment = Impairment {
 pub struct NetworkLane<'a> {
     scene: &'a Scene<'a>,
     links: &'a mut Links,
-    addresses: Vec<(ReplicaId, SocketAddr)>,
+    layout: &'a Layout,
     /// By the fault that made them.
     impaired: BTreeMap<u64, (Impairments, Instant)>,
     next: u64,
@@ -40,18 +41,15 @@ pub struct NetworkLane<'a> {
 pub enum State {
     Links { key: u64, before: Affected },
     Floods(Vec<HandshakeFlood>),
+    Clients(BadClients),
 }
 
 impl<'a> NetworkLane<'a> {
-    pub fn new(
-        scene: &'a Scene<'a>,
-        links: &'a mut Links,
-        addresses: Vec<(ReplicaId, SocketAddr)>,
-    ) -> NetworkLane<'a> {
+    pub fn new(scene: &'a Scene<'a>, links: &'a mut Links, layout: &'a Layout) -> NetworkLane<'a> {
         NetworkLane {
             scene,
             links,
-            addresses,
+            layout,
             impaired: BTreeMap::new(),
             next: 0,
         }
@@ -76,7 +74,7 @@ impl<'a> NetworkLane<'a> {
 
     async fn flood(&mut self, fault: &Fault, who: &Who) -> anyhow::Result<Begun<State>> {
         let replicas = self.scene.find(who).await?;
-        let targets = self.addresses.iter();
+        let targets = self.layout.addresses.iter();
         let targets = targets.filter(|(id, _)| replicas.contains(id));
         let at = Instant::now();
         let floods = targets.map(|(id, address)| {
@@ -87,6 +85,25 @@ impl<'a> NetworkLane<'a> {
             state: State::Floods(floods.collect::<anyhow::Result<_>>()?),
             replicas,
             at,
+            disks: Vec::new(),
+        })
+    }
+
+    async fn call(&mut self, how: Misbehaviour, who: &Who) -> anyhow::Result<Begun<State>> {
+        let replicas = self.scene.find(who).await?;
+        let identity = self.layout.certificates("client").load()?;
+        let targets = self.layout.addresses.iter();
+        let targets = targets.filter(|(id, _)| replicas.contains(id));
+        let callees = targets.map(|&(replica, address)| Callee {
+            identity: identity.clone(),
+            cluster: self.layout.cluster,
+            replica,
+            address,
+        });
+        Ok(Begun {
+            at: Instant::now(),
+            state: State::Clients(BadClients::start(how, callees.collect())?),
+            replicas,
             disks: Vec::new(),
         })
     }
@@ -123,10 +140,14 @@ impl FaultLane for NetworkLane<'_> {
     type State = State;
 
     async fn begin(&mut self, fault: &Fault) -> anyhow::Result<Begun<State>> {
-        if let Action::Replicas(Verb::Flood, who) = &fault.action {
-            return self.flood(fault, who).await;
-        }
         let (named, leader) = match &fault.action {
+            Action::Replicas(Verb::Flood, who) => return self.flood(fault, who).await,
+            Action::Replicas(Verb::ConnectStorm, who) => {
+                return self.call(Misbehaviour::Storm, who).await;
+            }
+            Action::Replicas(Verb::SlowClients, who) => {
+                return self.call(Misbehaviour::NeverRead, who).await;
+            }
             Action::Replicas(_, who) => (self.scene.find(who).await?, None),
             Action::Partition(Partition::Sides(sides)) => {
                 (sides.iter().flatten().copied().collect(), None)
@@ -160,6 +181,10 @@ impl FaultLane for NetworkLane<'_> {
     async fn end(&mut self, fault: &Fault, begun: Begun<State>) -> anyhow::Result<Effect> {
         let (key, before) = match begun.state {
             State::Links { key, before } => (key, before),
+            State::Clients(clients) => {
+                let (took_effect, evidence) = clients.end()?;
+                return Ok(Effect::new(took_effect, evidence));
+            }
             State::Floods(floods) => {
                 let (mut sent, mut answered) = (0, 0);
                 for flood in floods {
