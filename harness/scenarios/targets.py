@@ -315,6 +315,17 @@ def greedy(runs):
     return {"p99 of the others / alone": at_most(1.5, median(tails[4096], p99) / median(tails[0], p99))}
 
 
+def bad_clients(runs):
+    """What others do to the leader all the time, while 256 clients send 2,000 commands a second. That leaves them a core."""
+    found = {action: [] for action in (None, "slow-clients", "connect-storm", "flood")}
+    for _ in range(runs.arguments.repeat):
+        for action, results in found.items():
+            fault = ["--fault", f"{action} leader at 100ms for 3800ms"] if action else []
+            results.append(runs.run(["--clients", 256, "--rate", 2000, *fault], seconds=4, warmup=1))
+    calm = median(found.pop(None), p99)
+    return {f"{action}: p99 / undisturbed": at_most(1.5, median(results, p99) / calm) for action, results in found.items()}
+
+
 def returns(runs):
     """The time until throughput and p99 are back at 90 %. A run in which they never were counts with its whole length."""
 
@@ -323,7 +334,9 @@ def returns(runs):
         return median(results, lambda result: result["faults"][0].get("recovered_after_ms", 10_000)) / 1000 - away
 
     figures = {
-        "kill leader, 256 clients, s": at_most(0.5, seconds(256, "kill leader at 2s", 0)),
+        "kill leader, 256 clients, s": at_most(0.5, seconds(256, "kill leader at 2s for 7500ms", 0)),
+        # It then catches up on the same cores and the same disk.
+        "the same, if it returns after 1 s": at_most(0.5, seconds(256, "kill leader at 2s", 0)),
         "kill all, 256 clients, s": at_most(1.5, seconds(256, "kill all at 2s for 1s", 1)),
         "kill all, 1,000 clients, s": at_most(3, seconds(1000, "kill all at 2s for 1s", 1)),
     }
@@ -358,6 +371,7 @@ ROWS = [
     ("idle", "loopback, 10,000 idle connections", 2, idle),
     ("probes", "loopback, probes of the packet size", 1, probes),
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
+    ("bad-clients", "loopback, clients that misbehave", 3, bad_clients),
     ("returns", "loopback, hundreds of clients come back at once", 6, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
