@@ -42,9 +42,13 @@ impl Dialler {
         loop {
             until(&mut sought, |sought| sought.contains(replica)).await;
             let dialled = tokio::select! {
-                dialled = self.dial() => dialled,
-                () = wanted.notified() => continue,
-                () = until(&mut sought, |sought| !sought.contains(replica)) => continue,
+                dialled = self.dial() => Some(dialled),
+                () = wanted.notified() => None,
+                () = until(&mut sought, |sought| !sought.contains(replica)) => None,
+            };
+            let Some(dialled) = dialled else {
+                self.abandon();
+                continue;
             };
             let is_absent = matches!(dialled, Err(HandshakeError::Absent));
             let (reason, refused) = match dialled {
@@ -91,6 +95,15 @@ impl Dialler {
                 () = tokio::time::sleep(pause) => {}
                 () = wanted.notified() => {}
             }
+        }
+    }
+
+    /// An attempt was given up. It may have succeeded a moment before, and then the clients would go on writing to a connection
+    /// that is closed.
+    fn abandon(&self) {
+        let has_succeeded = self.clients.lock().replica(self.replica).up.is_some();
+        if has_succeeded {
+            self.clients.left(self.replica);
         }
     }
 
