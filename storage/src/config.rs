@@ -82,6 +82,9 @@ pub struct Config {
     /// The number of segments prepared in advance, so that appending never has to create a file. With only one, there
     /// is no reserve when the disk fills up.
     pub segments_ready: usize,
+    /// Segments are prepared at the start until the WAL has so many. Unlike those that are kept ready, they are not
+    /// replaced when they are used, so that a new WAL can have all files that it will ever need.
+    pub segments_at_start: usize,
     /// The maximum number of files kept for recycling; others are deleted. It should be enough for all segments
     /// dropped by one trim, otherwise new files are created even in the steady state.
     pub segments_recycled_max: usize,
@@ -103,6 +106,7 @@ pub struct Options {
     pub machine: MachineName,
     pub segment_bytes: u64,
     pub segments_ready: usize,
+    pub segments_at_start: usize,
     pub segments_recycled_max: usize,
     pub writes_in_flight_max: usize,
     pub pending_bytes_max: usize,
@@ -122,6 +126,7 @@ impl Config {
             uring_on_fuse: false,
             segment_bytes: SEGMENT_BYTES_DEFAULT,
             segments_ready: 2,
+            segments_at_start: 0,
             segments_recycled_max: SEGMENTS_RECYCLED_MAX_DEFAULT,
             writes_in_flight_max: 4,
             pending_bytes_max: PENDING_BYTES_MAX_DEFAULT,
@@ -137,6 +142,7 @@ impl Config {
             machine: self.machine,
             segment_bytes: self.segment_bytes,
             segments_ready: self.segments_ready,
+            segments_at_start: self.segments_at_start,
             segments_recycled_max: self.segments_recycled_max,
             writes_in_flight_max: self.writes_in_flight_max,
             pending_bytes_max: self.pending_bytes_max,
@@ -165,6 +171,10 @@ impl Options {
         assert!(
             (1..=64).contains(&self.segments_ready),
             "segments_ready is out of range"
+        );
+        assert!(
+            self.segments_at_start <= 64,
+            "segments_at_start is out of range"
         );
         assert!(
             self.segments_recycled_max <= SEGMENTS_RECYCLED_LIMIT,

@@ -130,6 +130,9 @@ impl<D: Disk> Segments<D> {
         for sequence in &recovered.empty {
             segments.order(Job::Renew(*sequence));
         }
+        for _ in used.len() + recovered.empty.len()..options.segments_at_start {
+            segments.order(Job::Prepare);
+        }
         segments.order_missing();
         Ok(segments)
     }
@@ -347,6 +350,7 @@ mod tests {
             machine: synod_engine::ids::MachineName::NONE,
             segment_bytes: 16 << 10,
             segments_ready: 2,
+            segments_at_start: 0,
             segments_recycled_max: 6,
             writes_in_flight_max: 1,
             pending_bytes_max: crate::config::PENDING_BYTES_MAX_DEFAULT,

@@ -56,6 +56,23 @@ fn as_many_segments_are_ready_as_were_asked_for() {
 }
 
 #[test]
+fn segments_of_the_start_are_not_replaced_when_they_are_used() {
+    let options = Options {
+        segments_at_start: 6,
+        ..options(SEGMENT_BYTES)
+    };
+    for (slots, files) in [(1, 6), (5, 6), (6, 7)] {
+        let (disk, mut wal, _) = filled(options, slots);
+        wal.durable().unwrap();
+        assert_eq!(count(&disk, "wal-"), files, "after {slots} slots");
+        drop(wal);
+        let (mut wal, _, _) = open(&disk, options).unwrap();
+        wal.durable().unwrap();
+        assert_eq!(count(&disk, "wal-"), files, "opened after {slots} slots");
+    }
+}
+
+#[test]
 fn a_segment_has_its_full_size_and_no_more() {
     // Zeros are written in pieces that do not divide this.
     let segment_bytes = 300 << 10;

@@ -77,7 +77,8 @@ pub fn check_open_files(config: &ReplicaConfig) -> anyhow::Result<()> {
         .listen
         .map_or(0, |_| exposition::FILES_MAX);
     // The active segment, those before it with writes under way, and those that are ready; one socket for everybody.
-    let segments = 1 + storage.writes_in_flight_max + storage.segments_ready;
+    let ready = storage.segments_ready.max(storage.segments_at_start);
+    let segments = 1 + storage.writes_in_flight_max + ready;
     open_files::check(segments, 1 + scrapes)
 }
 

@@ -216,6 +216,7 @@ fn apply_storage(
     set(&mut storage.segment_bytes, table.segment_bytes);
     set(&mut storage.uring_on_fuse, table.uring_on_fuse);
     set(&mut storage.segments_ready, table.segments_ready);
+    set(&mut storage.segments_at_start, table.segments_at_start);
     set(
         &mut storage.writes_in_flight_max,
         table.writes_in_flight_max,
@@ -234,6 +235,12 @@ fn apply_storage(
         if !(1..=64).contains(&value) {
             return Err(format!("{name} = {value}: must be 1 to 64"));
         }
+    }
+    let at_start = storage.segments_at_start;
+    if at_start > 64 {
+        return Err(format!(
+            "segments_at_start = {at_start}: must be at most 64"
+        ));
     }
     storage.segments_recycled_max = table
         .segments_recycled_max

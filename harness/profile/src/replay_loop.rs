@@ -152,6 +152,7 @@ fn start(id: ReplicaId) -> anyhow::Result<Replica> {
         machine: synod_engine::ids::MachineName::NONE,
         segment_bytes: SEGMENT_BYTES,
         segments_ready: 1,
+        segments_at_start: 0,
         segments_recycled_max: 0,
         writes_in_flight_max: 4,
         pending_bytes_max: synod_storage::config::PENDING_BYTES_MAX_DEFAULT,

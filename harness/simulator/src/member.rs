@@ -141,6 +141,7 @@ pub fn options(plan: &Plan, replica: ReplicaId, life: u64) -> Options {
         machine: synod_engine::ids::MachineName::NONE,
         segment_bytes: plan.segment_bytes,
         segments_ready: plan.segments_ready,
+        segments_at_start: 0,
         segments_recycled_max: 4 + plan.segments_ready,
         writes_in_flight_max: plan.writes_in_flight_max,
         pending_bytes_max: plan.config(replica, life).wal_pending_bytes_max(),

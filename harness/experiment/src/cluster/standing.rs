@@ -91,7 +91,7 @@ impl Cluster<'_> {
 
     /// Waits until every replica has prepared the files that its log will need.
     pub async fn wait_for_segments(&mut self, progress: &Progress) -> anyhow::Result<()> {
-        let Some(wanted) = self.plan.segments_ready() else {
+        let Some(wanted) = self.plan.segments_at_start() else {
             return Ok(());
         };
         let deadline = Instant::now() + SEGMENTS_MAX;
@@ -103,7 +103,8 @@ impl Cluster<'_> {
                 // Servers of other projects do not tell, and a full disk will not get any further.
                 let ready = status.metrics.get(metrics::WAL_SEGMENTS_READY);
                 let refused = status.metrics.get(metrics::WAL_DISK_FULL_TRIES);
-                ready.is_some_and(|ready| ready < wanted as u64) && refused == Some(0)
+                // The first one is in use.
+                ready.is_some_and(|ready| ready + 1 < wanted as u64) && refused == Some(0)
             };
             if !statuses.values().any(is_behind) {
                 return Ok(());

@@ -86,7 +86,7 @@ impl Plan {
             },
             storage: StorageTable {
                 segment_bytes: self.tuning.segment_bytes,
-                segments_ready: self.segments_ready(),
+                segments_at_start: self.segments_at_start(),
                 uring_on_fuse: self.uses_uring_on_fuse().then_some(true),
                 ..StorageTable::default()
             },

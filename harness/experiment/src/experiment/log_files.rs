@@ -19,13 +19,13 @@ const DISK_BYTES_PER_S: u64 = 384 << 20;
 /// What the log has for a command beside its payload.
 const OVERHEAD_BYTES: u64 = 16;
 /// No replica may have more.
-const SEGMENTS_READY_MAX: usize = 64;
+const SEGMENTS_MAX: usize = 64;
 /// As many as a replica has without being asked: one in use, and two that are ready.
 const SEGMENTS_USUAL: u64 = 3;
 
 impl Plan {
     /// The files that the log needs in the whole run, or until it uses the first ones again, if those are more than usual.
-    pub fn segments_ready(&self) -> Option<usize> {
+    pub fn segments_at_start(&self) -> Option<usize> {
         // Disks that can fail are small, and whoever chooses the size of the files wants to see them change.
         let fails = |fault: &Fault| fault.freezes_disks() || fault.verb() == Some(Verb::FillDisk);
         let is_chosen = self.tuning.segment_bytes.is_some();
@@ -39,8 +39,9 @@ impl Plan {
         // Twice the distance of two snapshots is kept for replicas that were away.
         let bytes = (self.log_bytes_per_s() * seconds).min(3 * distance);
         let segments = bytes.div_ceil(SEGMENT_BYTES_DEFAULT);
-        // The first one is in use from the beginning.
-        (segments > SEGMENTS_USUAL).then_some((segments as usize - 1).min(SEGMENTS_READY_MAX))
+        // Two are always kept ready.
+        let all = (segments + SEGMENTS_USUAL - 1) as usize;
+        (segments > SEGMENTS_USUAL).then_some(all.min(SEGMENTS_MAX))
     }
 
     fn log_bytes_per_s(&self) -> u64 {
@@ -75,22 +76,22 @@ mod tests {
         };
         change(&mut experiment);
         let plan = Plan::find(&experiment, &Progress::new()).expect("it can be run");
-        plan.segments_ready()
+        plan.segments_at_start()
     }
 
     #[test]
     fn as_many_files_are_prepared_as_the_load_will_fill() {
         let busy = Load::closed(1024, 4);
         assert_eq!(ready(Load::closed(1, 1), |_| ()), None);
-        assert_eq!(ready(busy, |_| ()), Some(7));
+        assert_eq!(ready(busy, |_| ()), Some(10));
         // From here on, the first files are used again.
-        assert_eq!(ready(busy, |experiment| experiment.seconds = 600), Some(11));
+        assert_eq!(ready(busy, |experiment| experiment.seconds = 600), Some(14));
         assert_eq!(ready(Load::open(1000, 4), |_| ()), None);
         // The replicas share a disk, and none has more than its part of it.
         let many = ready(Load::closed(65_536, 4), |experiment| {
             experiment.replicas = 9
         });
-        assert_eq!(many, Some(3));
+        assert_eq!(many, Some(6));
         let small_disks = ready(busy, |experiment| {
             experiment.faults = vec![RequestedFault {
                 fault: "power-cut leader at 1s".parse().expect("a fault"),

@@ -87,6 +87,8 @@ pub struct StorageTable {
     pub segment_bytes: Option<u64>,
     /// Files prepared in advance.
     pub segments_ready: Option<usize>,
+    /// Files are prepared at the start until the log has so many.
+    pub segments_at_start: Option<usize>,
     /// Files of a trimmed log that are kept for reuse. Left out, it follows from the distance of snapshots.
     pub segments_recycled_max: Option<usize>,
     /// Concurrent writes.
