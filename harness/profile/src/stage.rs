@@ -32,7 +32,7 @@ pub fn knows(leaf: &str) -> bool {
 pub const KERNEL_MARK: &str = "_[k]";
 
 /// The module through which a replica receives and sends with io_uring.
-const NETWORK_RING: &str = "synod_transport::driver::ring";
+const NETWORK_RING: &str = "synod_transport::driver::uring";
 /// How the functions of that library begin. Many other names contain this, such as those of strings and of io_uring.
 const RING_LIBRARY: &str = "ring::";
 

@@ -20,10 +20,10 @@ mod peer;
 mod redundancy;
 mod refusals;
 mod renewals;
-mod ring;
 pub mod socket;
 pub mod streams;
 pub mod trains;
+mod uring;
 
 pub use detached::DetachedEndpoint;
 pub use network::DirectNetwork;

@@ -15,8 +15,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::batch::{BatchRoom, Sent};
 use super::endpoint::Received;
 use super::refusals;
-use super::ring::Ring;
 use super::trains::{Train, Trains};
+use super::uring::Ring;
 use crate::socket::bind;
 use crate::socket_counters::{SocketCounters, packets_in};
 
