@@ -240,7 +240,7 @@ impl Fault {
             Fault::VoterChange => "voter-change",
             Fault::ConnectStorm => "connect-storm",
             Fault::HiddenLeader => "hidden-leader",
-            Fault::SlowClient => "slow-client",
+            Fault::SlowClient => "slow-clients",
         }
     }
 
