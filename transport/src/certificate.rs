@@ -150,6 +150,11 @@ impl Revoked {
         !self.0.is_empty() && self.0.contains(&Fingerprint::of(certificate))
     }
 
+    /// Their fingerprints in ascending order.
+    pub(crate) fn digests(&self) -> impl Iterator<Item = &[u8; 32]> {
+        self.0.iter().map(|fingerprint| &fingerprint.0)
+    }
+
     /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -28,13 +28,13 @@ impl CloseCode {
     }
 }
 
+pub const EXPIRED: &str =
+    "a certificate has expired, or a clock is wrong: renew it (`synod certs --renew`)";
+
 /// TLS alerts that point to something an operator must change.
 const ALERTS: [(u64, &str); 4] = [
     (44, "a certificate was revoked: use another one"),
-    (
-        45,
-        "a certificate has expired, or a clock is wrong: renew it (`synod certs --renew`)",
-    ),
+    (45, EXPIRED),
     (
         46,
         "a certificate is not accepted: look into the log of the other side",

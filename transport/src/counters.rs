@@ -49,6 +49,8 @@ pub struct Counters {
     pub handshakes_ignored: Counter,
     /// Handshakes begun with callers.
     pub handshakes_begun: Counter,
+    /// Handshakes in which a valid ticket took the place of the certificates.
+    pub handshakes_resumed: Counter,
     /// Callers that waited for a place, since too many handshakes were under way.
     pub handshakes_waited: Counter,
     /// Callers refused before TLS because there was no room for another client.
@@ -132,6 +134,7 @@ impl Counters {
         );
         report(metrics::HANDSHAKES_IGNORED, self.handshakes_ignored.get());
         report(metrics::HANDSHAKES_BEGUN, self.handshakes_begun.get());
+        report(metrics::HANDSHAKES_RESUMED, self.handshakes_resumed.get());
         report(metrics::HANDSHAKES_WAITED, self.handshakes_waited.get());
         report(metrics::HANDSHAKES_REFUSED, self.handshakes_refused.get());
         report(metrics::PATHS_SPARED, self.paths_spared.get());

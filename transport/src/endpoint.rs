@@ -9,15 +9,16 @@ use quinn::{
     AckFrequencyConfig, Connection, Dir, Endpoint, EndpointConfig, IdleTimeout, MtuDiscoveryConfig,
     TokioRuntime, TransportConfig as QuicConfig, VarInt,
 };
+use rustls::client::Resumption;
 
 use crate::TransportError;
 use crate::congestion::LossTolerant;
 use crate::connection_ids::ConnectionIds;
+use crate::counters::Counters;
 use crate::identity::Identity;
 use crate::path::MTU_MIN;
 use crate::paths::Discovery;
 use crate::socket::GsoSocket;
-use crate::socket_counters::SocketCounters;
 use crate::tls;
 use crate::version::{Role, Version};
 
@@ -82,18 +83,22 @@ const PEER_ACK_DELAY: Duration = Duration::from_millis(1);
 const CLIENT_ACK_PACKETS: u32 = 8;
 const CLIENT_ACK_DELAY: Duration = Duration::from_millis(10);
 
+/// The version of QUIC that replicas speak, and one that only clients do.
+const QUIC_VERSION: u32 = 1;
+const QUIC_LAST_DRAFT: u32 = 0xff00_0022;
+
 /// Binds a socket and starts an endpoint on the current runtime. That of a replica, which has counters, also accepts
 /// connections, at this version or an earlier one.
 pub fn bind(
     listen: SocketAddr,
     identity: &Identity,
     mtu_max: u16,
-    replica: Option<(&Arc<SocketCounters>, Version)>,
+    replica: Option<(&Arc<Counters>, Version)>,
 ) -> Result<Endpoint, TransportError> {
     if mtu_max < MTU_MIN {
         return Err(TransportError::MtuMax { mtu_max });
     }
-    let counters = replica.map(|(counters, _)| Arc::clone(counters));
+    let counters = replica.map(|(counters, _)| Arc::clone(&counters.socket));
     let socket =
         GsoSocket::bind(listen, mtu_max, counters.unwrap_or_default()).map_err(|source| {
             TransportError::Bind {
@@ -102,7 +107,7 @@ pub fn bind(
             }
         })?;
     let server = replica
-        .map(|(_, newest)| server_config(identity, newest, mtu_max))
+        .map(|(counters, newest)| server_config(identity, (newest, mtu_max), counters))
         .transpose()?;
     Endpoint::new_with_abstract_socket(
         endpoint_config(replica.map(|_| identity), mtu_max),
@@ -122,9 +127,29 @@ pub fn client_config(
     (role, newest): (Role, Version),
     mtu_max: u16,
 ) -> Result<quinn::ClientConfig, TransportError> {
-    let crypto = tls::client_config(identity, newest.protocols(role).collect())?;
+    let resumption = match role {
+        // A replica has few peers, which prove who they are each time.
+        Role::Peer => Resumption::disabled(),
+        Role::Client => Resumption::default(),
+    };
+    let crypto = tls::client_config(identity, newest.protocols(role).collect(), resumption)?;
     let mut config = quinn::ClientConfig::new(Arc::new(crypto));
     config.transport_config(dialling_transport(role, Discovery::search(mtu_max)));
+    Ok(config)
+}
+
+/// The configuration of a client that only wants to know whether a replica is there. It asks for a version of QUIC that
+/// replicas do not speak, which they say without a handshake (RFC 9000, section 6). One of an earlier release accepts it.
+pub fn inquiry_config(
+    identity: &Identity,
+    mtu_max: u16,
+) -> Result<quinn::ClientConfig, TransportError> {
+    let protocols = Version::NEWEST.protocols(Role::Client).collect();
+    let crypto = tls::client_config(identity, protocols, Resumption::disabled())?;
+    let mut config = quinn::ClientConfig::new(Arc::new(crypto));
+    config
+        .version(QUIC_LAST_DRAFT)
+        .transport_config(dialling_transport(Role::Client, Discovery::search(mtu_max)));
     Ok(config)
 }
 
@@ -145,10 +170,10 @@ pub fn line_transport(discovery: Discovery) -> Arc<QuicConfig> {
 /// The configuration for accepting connections.
 pub fn server_config(
     identity: &Identity,
-    newest: Version,
-    mtu_max: u16,
+    (newest, mtu_max): (Version, u16),
+    counters: &Arc<Counters>,
 ) -> Result<quinn::ServerConfig, TransportError> {
-    let crypto = tls::server_config(identity, newest)?;
+    let crypto = tls::server_config(identity, newest, counters)?;
     let mut config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
     config
         .transport_config(accepting_transport(
@@ -232,6 +257,7 @@ fn surviving_config(identity: &Identity) -> EndpointConfig {
     let ids = derived(identity, b"synod connection ids");
     let ids = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, ids.as_ref());
     let mut config = EndpointConfig::new(Arc::new(key));
+    config.supported_versions(vec![QUIC_VERSION]);
     config.cid_generator(move || Box::new(ConnectionIds::new(ids.clone())));
     config
 }

@@ -80,6 +80,8 @@ pub enum HandshakeError {
     Hello(#[from] HelloError),
     #[error("the certificate is not for {name}: check which certificate the other side uses")]
     Certificate { name: String },
+    #[error("{}", close::EXPIRED)]
+    Expired,
     #[error("the connection failed during the Hello: {0}")]
     Read(FrameReadError),
     #[error("the connection failed during the Hello: {0}")]
@@ -97,11 +99,21 @@ impl HandshakeError {
         )
     }
 
+    /// Whether a replica has answered an inquiry, which it does by naming its version of QUIC.
+    pub fn is_answer_to_inquiry(&self) -> bool {
+        matches!(
+            self,
+            HandshakeError::Connection(ConnectionError::VersionMismatch)
+        )
+    }
+
     /// Whether the reason lasts until a configuration changes.
     pub fn is_lasting(&self) -> bool {
         match self {
             HandshakeError::Connection(error) => close::is_lasting(error),
-            HandshakeError::Hello(_) | HandshakeError::Certificate { .. } => true,
+            HandshakeError::Hello(_)
+            | HandshakeError::Certificate { .. }
+            | HandshakeError::Expired => true,
             HandshakeError::TimedOut(_)
             | HandshakeError::Absent
             | HandshakeError::Lookup(_)
@@ -127,7 +139,7 @@ impl HandshakeError {
     pub fn close_code(&self) -> CloseCode {
         match self {
             HandshakeError::Hello(_) => CloseCode::Hello,
-            HandshakeError::Certificate { .. } => CloseCode::Certificate,
+            HandshakeError::Certificate { .. } | HandshakeError::Expired => CloseCode::Certificate,
             HandshakeError::TimedOut(_) => CloseCode::Shutdown,
             _ => CloseCode::Violation,
         }

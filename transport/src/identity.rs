@@ -148,6 +148,24 @@ impl Identity {
         self.clock.clone()
     }
 
+    /// Changes with this certificate, the CAs and the revoked certificates.
+    pub(crate) fn trust_digest(&self) -> ring::digest::Digest {
+        let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
+        let mut add = |kind: u8, bytes: &[u8]| {
+            digest.update(&[kind]);
+            digest.update(&(bytes.len() as u64).to_le_bytes());
+            digest.update(bytes);
+        };
+        self.inner.chain.iter().for_each(|own| add(b'O', own));
+        for root in &self.inner.roots.roots {
+            add(b'S', &root.subject);
+            add(b'K', &root.subject_public_key_info);
+            add(b'N', root.name_constraints.as_deref().unwrap_or_default());
+        }
+        self.revoked.digests().for_each(|each| add(b'R', each));
+        digest.finish()
+    }
+
     pub(crate) fn roots(&self) -> Arc<RootCertStore> {
         Arc::clone(&self.inner.roots)
     }

@@ -59,6 +59,7 @@ mod renewal;
 mod socket;
 mod socket_counters;
 mod terms;
+mod tickets;
 mod tls;
 mod total;
 mod verifiers;

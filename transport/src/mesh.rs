@@ -35,6 +35,7 @@ use crate::lookup::Lookup;
 use crate::metrics;
 use crate::rate_limited_log::{self, RateLimitedLog};
 use crate::renewal::Renewable;
+use crate::tickets::expect_unexpired;
 use crate::version::{Role, Version};
 
 /// The number of refusals before other tasks get a turn.
@@ -87,7 +88,7 @@ impl Mesh {
             config.listen,
             &config.identity,
             config.mtu_max,
-            Some((&counters.socket, local.version)),
+            Some((counters, local.version)),
         )?;
         let calling = (Role::Peer, local.version);
         let dialling = endpoint::client_config(&config.identity, calling, config.mtu_max)?;
@@ -344,6 +345,8 @@ impl Mesh {
         permit: HandshakePermit,
     ) -> Result<(), HandshakeError> {
         let timeout = permit.handshake_max();
+        let unexpired = expect_unexpired(connection.peer_identity(), &self.identity().clock());
+        bounded(&connection, timeout, async { unexpired }).await?;
         match Version::agreed(connection.handshake_data()) {
             Some((Role::Peer, _)) => {
                 let greeting = async {
@@ -396,7 +399,11 @@ impl Renewable for Mesh {
         let replica = self.local.replica.expect("a mesh is a replica's");
         identity.expect_name(&crate::identity::replica_name(self.local.cluster, replica))?;
         identity.expect_alive()?;
-        let server = endpoint::server_config(&identity, self.local.version, self.mtu_max)?;
+        let server = endpoint::server_config(
+            &identity,
+            (self.local.version, self.mtu_max),
+            &self.counters,
+        )?;
         let calling = (Role::Peer, self.local.version);
         let dialling = endpoint::client_config(&identity, calling, self.mtu_max)?;
         self.endpoint.set_server_config(Some(server));

@@ -66,6 +66,8 @@ synod_engine::define_metrics! {
     HANDSHAKES_IGNORED: Counter, Times;
     /// Handshakes begun with callers, each of which takes about a millisecond.
     HANDSHAKES_BEGUN: Counter, Times;
+    /// Those of them in which the caller showed a valid ticket, so that no signature was needed.
+    HANDSHAKES_RESUMED: Counter, Times;
     /// Callers that waited for a place, because too many handshakes were under way.
     HANDSHAKES_WAITED: Counter, Times;
     /// Callers refused because there was no room for another client.

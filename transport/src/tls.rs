@@ -1,14 +1,17 @@
-//! TLS 1.3 with certificates on both sides, and without features that are not needed, such as resumption and 0-RTT.
+//! TLS 1.3 with certificates on both sides, and with tickets for clients that return. Nothing is sent before the handshake is
+//! complete (0-RTT).
 
 use std::sync::Arc;
 
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::server::WebPkiClientVerifier;
 
+use crate::counters::Counters;
 use crate::crypto::provider;
 use crate::identity::Identity;
+use crate::tickets::{TICKETS_PER_HANDSHAKE, Tickets};
 use crate::verifiers::Screened;
 use crate::version::{Role, Version};
 
@@ -17,8 +20,11 @@ use crate::version::{Role, Version};
 pub fn server_config(
     identity: &Identity,
     newest: Version,
+    counters: &Arc<Counters>,
 ) -> Result<QuicServerConfig, rustls::Error> {
-    let config = accepting(identity, newest)?;
+    let mut config = accepting(identity, newest)?;
+    config.ticketer = Arc::new(Tickets::new(identity, Arc::clone(counters)));
+    config.send_tls13_tickets = TICKETS_PER_HANDSHAKE;
     QuicServerConfig::try_from(config).map_err(|error| rustls::Error::General(error.to_string()))
 }
 
@@ -26,8 +32,10 @@ pub fn server_config(
 pub fn client_config(
     identity: &Identity,
     protocols: Vec<Vec<u8>>,
+    resumption: Resumption,
 ) -> Result<QuicClientConfig, rustls::Error> {
-    let config = dialling(identity, protocols)?;
+    let mut config = dialling(identity, protocols)?;
+    config.resumption = resumption;
     QuicClientConfig::try_from(config).map_err(|error| rustls::Error::General(error.to_string()))
 }
 
@@ -54,7 +62,6 @@ fn accepting(identity: &Identity, newest: Version) -> Result<rustls::ServerConfi
             .with_single_cert(identity.chain(), identity.key())?;
     let peers = newest.protocols(Role::Peer);
     config.alpn_protocols = peers.chain(newest.protocols(Role::Client)).collect();
-    // Connections last for hours, so session tickets would never be used.
     config.send_tls13_tickets = 0;
     Ok(config)
 }
@@ -76,6 +83,6 @@ fn dialling(
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_auth_cert(identity.chain(), identity.key())?;
     config.alpn_protocols = protocols;
-    config.resumption = rustls::client::Resumption::disabled();
+    config.resumption = Resumption::disabled();
     Ok(config)
 }

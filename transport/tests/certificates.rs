@@ -23,41 +23,41 @@ const DAY_S: u64 = 86_400;
 
 /// A clock that stands until it is set.
 #[derive(Clone)]
-struct Hands(Arc<AtomicU64>);
+pub struct Hands(Arc<AtomicU64>);
 
 impl Hands {
-    fn at(seconds: u64) -> Hands {
+    pub fn at(seconds: u64) -> Hands {
         Hands(Arc::new(AtomicU64::new(seconds)))
     }
 
-    fn set(&self, seconds: u64) {
+    pub fn set(&self, seconds: u64) {
         self.0.store(seconds, Relaxed);
     }
 
-    fn clock(&self) -> Clock {
+    pub fn clock(&self) -> Clock {
         let hands = Arc::clone(&self.0);
         Clock::new(move || hands.load(Relaxed))
     }
 }
 
-fn now() -> u64 {
+pub fn now() -> u64 {
     Clock::default().now()
 }
 
-fn open(directory: &Path) -> CertificateSet {
+pub fn open(directory: &Path) -> CertificateSet {
     CertificateSet::open(directory, None, now()).expect("a set with its CA's key")
 }
 
-fn holder(text: &str) -> Holder {
+pub fn holder(text: &str) -> Holder {
     text.parse().expect(text)
 }
 
-fn fingerprint(directory: &Path, who: &str) -> Fingerprint {
+pub fn fingerprint(directory: &Path, who: &str) -> Fingerprint {
     let path = directory.join(format!("{who}.pem"));
     Certificate::read_all(&path).expect("a certificate")[0].fingerprint
 }
 
-fn revoked(directory: &Path, whom: &[Fingerprint]) -> Revoked {
+pub fn revoked(directory: &Path, whom: &[Fingerprint]) -> Revoked {
     let path = directory.join("revoked.txt");
     let lines: Vec<String> = whom.iter().map(ToString::to_string).collect();
     std::fs::write(&path, lines.join("\n")).expect("written");

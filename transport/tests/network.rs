@@ -14,3 +14,4 @@ mod names;
 mod paths;
 mod queries;
 mod restarts;
+mod tickets;

@@ -15,3 +15,4 @@ mod names;
 mod offloads;
 mod paths;
 mod queries;
+mod tickets;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use synod_engine::ids::{ReplicaId, ReplicaSet};
 use tokio::sync::{mpsc, watch};
 
+use super::dialling::Dialling;
 use super::orders::{Callee, Calling, Orders};
 use super::persistence::Persistence;
 use super::refusal::Refusal;
@@ -26,7 +27,7 @@ pub struct Dialler {
     pub clients: Arc<Shared>,
     pub orders: Arc<Orders>,
     pub held: mpsc::Sender<()>,
-    pub config: quinn::ClientConfig,
+    pub dialling: Dialling,
     pub lookup: Lookup,
     pub replica: ReplicaId,
     pub local: Local,
@@ -63,6 +64,7 @@ impl Dialler {
                         self.persistence.reset();
                         continue;
                     };
+                    self.persistence.doubt(refused == Refusal::None);
                     // A replica whose places are all taken reports this after the Hello.
                     if refused == Refusal::None {
                         self.persistence.reset();
@@ -118,6 +120,7 @@ impl Dialler {
                 () = doubted.notified() => {}
             }
             self.clients.lock().replica(self.replica).doubt();
+            self.persistence.doubt(true);
             // One attempt tells the whole process whether the report is true.
             let mut waits = self.is_told();
             connection = loop {
@@ -163,7 +166,10 @@ impl Dialler {
         let mut failed = None;
         let addresses = self.lookup.addresses().await?;
         for address in addresses {
-            match self.dial_at(address).await {
+            let dialled = self.dial_at(address).await;
+            self.persistence
+                .doubt(matches!(dialled, Err(HandshakeError::Absent)));
+            match dialled {
                 Ok(connection) => {
                     self.lookup.reached(address);
                     return Ok(connection);
@@ -180,14 +186,36 @@ impl Dialler {
             true => Some(self.orders.turn_for_handshake(self.replica).await),
             false => None,
         };
+        let mut from_other_port = self.persistence.leaves_port();
+        // Otherwise no ticket would be left when the replica returns.
+        if self.persistence.is_doubtful() {
+            match self
+                .call(address, &self.dialling.inquiry, from_other_port)
+                .await
+            {
+                Err(error) if error.is_answer_to_inquiry() => from_other_port = false,
+                ended => return ended,
+            }
+        }
+        self.call(address, &self.dialling.handshake, from_other_port)
+            .await
+    }
+
+    async fn call(
+        &self,
+        address: SocketAddr,
+        config: &quinn::ClientConfig,
+        from_other_port: bool,
+    ) -> Result<Calling, HandshakeError> {
         let mut local = self.local;
         local.timeout = self.persistence.timeout(local.timeout);
         let mut calling = self.orders.call(Callee {
             replica: self.replica,
             address,
-            config: self.config.clone(),
+            config: config.clone(),
+            clock: self.dialling.clock.clone(),
             local,
-            from_other_port: self.persistence.leaves_port(),
+            from_other_port,
             clients: Arc::clone(&self.clients),
             held: self.held.clone(),
         });

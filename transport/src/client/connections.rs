@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::connection::Dialler;
+use super::dialling::Dialling;
 use super::network::ClientNetwork;
 use super::orders::Orders;
 use super::persistence::Persistence;
@@ -15,11 +16,10 @@ use super::search::Search;
 use super::shared::Shared;
 use super::{CLOSE_WAIT, ClientConfig, ClientError};
 use crate::address::Address;
-use crate::endpoint;
 use crate::handshake::{HANDSHAKE_MS, Local};
 use crate::lookup::{Family, Lookup};
 use crate::terms::Terms;
-use crate::version::{Role, Version};
+use crate::version::Version;
 
 /// The maximum length of a frame from a replica: the replies of one batch.
 const REPLIES_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -27,7 +27,7 @@ const REPLIES_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub struct Connections {
     pub shared: Arc<Shared>,
     pub config: ClientConfig,
-    dialling: quinn::ClientConfig,
+    dialling: Dialling,
     network: Arc<ClientNetwork>,
     tasks: Vec<AbortHandle>,
     /// Ends when the replicas know that the connections are closed.
@@ -45,8 +45,7 @@ impl Connections {
             .client(config.cluster)
             .and_then(|_| identity.expect_alive())
             .map_err(crate::TransportError::from)?;
-        let dialling =
-            endpoint::client_config(identity, (Role::Client, Version::NEWEST), config.mtu_max)?;
+        let dialling = Dialling::new(identity, config.mtu_max)?;
         let network = Arc::new(ClientNetwork::start(&config)?);
         Connections::over(network, dialling, config)
     }
@@ -60,7 +59,7 @@ impl Connections {
 
     fn over(
         network: Arc<ClientNetwork>,
-        dialling: quinn::ClientConfig,
+        dialling: Dialling,
         config: ClientConfig,
     ) -> Result<Arc<Connections>, ClientError> {
         let replicas = config.replicas.iter().map(|(replica, _)| *replica);
@@ -131,7 +130,7 @@ struct Diallers {
     clients: Arc<Shared>,
     orders: Arc<Orders>,
     family: Family,
-    dialling: quinn::ClientConfig,
+    dialling: Dialling,
     config: ClientConfig,
     hold: mpsc::Sender<()>,
 }
@@ -143,7 +142,7 @@ impl Diallers {
             clients: Arc::clone(&self.clients),
             orders: Arc::clone(&self.orders),
             held: self.hold.clone(),
-            config: self.dialling.clone(),
+            dialling: self.dialling.clone(),
             lookup: Lookup::new(address.clone(), self.family, config.resolver.clone()),
             replica,
             local: local(config.cluster),

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use super::ClientConfig;
 use super::connections::local;
+use super::dialling::Dialling;
 use super::lines::Lines;
 use super::orders::{Callee, Calling, Orders, Waiting};
 use super::persistence::Persistence;
@@ -19,10 +20,8 @@ use super::search::Search;
 use super::shared::Shared;
 use crate::TransportError;
 use crate::driver::endpoint::Received;
-use crate::endpoint::client_config;
 use crate::handshake::HandshakeError;
 use crate::paths::Paths;
-use crate::version::{Role, Version};
 
 /// The interval between looks at what has become of the calls.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
@@ -44,7 +43,7 @@ pub struct DetachedClients {
 struct Whom {
     replica: ReplicaId,
     address: SocketAddr,
-    dialling: quinn::ClientConfig,
+    dialling: Dialling,
     config: ClientConfig,
 }
 
@@ -77,11 +76,7 @@ impl DetachedClients {
         let whom = Whom {
             replica: *replica,
             address: address.socket().expect("nobody looks names up here"),
-            dialling: client_config(
-                &config.identity,
-                (Role::Client, Version::NEWEST),
-                config.mtu_max,
-            )?,
+            dialling: Dialling::new(&config.identity, config.mtu_max)?,
             config: config.clone(),
         };
         let orders = Arc::new(Orders::default());
@@ -247,7 +242,8 @@ impl Whom {
         orders.call(Callee {
             replica: self.replica,
             address: self.address,
-            config: self.dialling.clone(),
+            config: self.dialling.handshake.clone(),
+            clock: self.dialling.clock.clone(),
             local,
             // There is one.
             from_other_port: false,

@@ -14,12 +14,14 @@ use super::keep_alive::{Due, KeepAlive, LOOK_EVERY};
 use super::orders::{Call, Callee};
 use super::refusal::Refusal;
 use super::shared::{QUEUE_BYTES_LIMIT, Shared};
+use crate::clock::Clock;
 use crate::close;
 use crate::driver::end::End;
 use crate::driver::streams::{InStream, OutStream};
 use crate::handshake::{HELLO_FRAME_BYTES_MAX, HandshakeError, Local, PATIENT_HANDSHAKE_MS};
 use crate::hello::Hello;
 use crate::rate_limited_log;
+use crate::tickets::expect_unexpired;
 use crate::total::Total;
 use crate::version::Role;
 
@@ -34,6 +36,7 @@ pub struct Line {
     pub socket: usize,
     replica: ReplicaId,
     local: Local,
+    clock: Clock,
     clients: Arc<Shared>,
     stage: Stage,
     /// Told when the port of the replica refuses packets.
@@ -70,6 +73,7 @@ impl Line {
         let Callee {
             replica,
             local,
+            clock,
             clients,
             held,
             ..
@@ -79,6 +83,7 @@ impl Line {
             socket,
             replica,
             local,
+            clock,
             clients,
             stage: Stage::Calling {
                 answered: call.answered,
@@ -126,7 +131,8 @@ impl Line {
     }
 
     /// TLS is done: opens the stream and says Hello. Returns how long the answer may take.
-    pub fn greet(&mut self, quic: &mut Connection) -> Duration {
+    pub fn greet(&mut self, quic: &mut Connection) -> Result<Duration, End> {
+        expect_unexpired(quic.crypto_session().peer_identity(), &self.clock)?;
         if let Stage::Calling { streams, .. } = &mut self.stage
             && let Some(id) = quic.streams().open(Dir::Bi)
         {
@@ -136,7 +142,7 @@ impl Line {
             assert!(has_room, "an empty queue accepts anything");
             *streams = Some((out, InStream::new(id, HELLO_FRAME_BYTES_MAX)));
         }
-        self.local.timeout
+        Ok(self.local.timeout)
     }
 
     /// Returns whether the replica has said Hello just now, so that the connection can be used.

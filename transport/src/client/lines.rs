@@ -282,13 +282,9 @@ impl Lines {
             return;
         };
         let news = connection.news();
-        if news.is_connected {
-            let timeout = connection.stage.greet(&mut connection.quic);
-            connection.limit = Some((self.now + timeout, timeout));
-        }
         let advanced = match news.lost {
             Some(reason) => Err(End::Lost(reason)),
-            None => self.advance(at, &mut connection),
+            None => self.advance(at, &mut connection, news.is_connected),
         };
         if let Err(end) = advanced {
             self.end(&mut connection, end);
@@ -296,11 +292,20 @@ impl Lines {
         self.connections.put(at, connection);
     }
 
-    /// Does what has become possible on the stream of a connection.
-    fn advance(&mut self, at: usize, connection: &mut Connection<Line>) -> Result<(), End> {
+    /// Does what has become possible on the stream of a connection. One that `is_new` has just completed TLS.
+    fn advance(
+        &mut self,
+        at: usize,
+        connection: &mut Connection<Line>,
+        is_new: bool,
+    ) -> Result<(), End> {
         let Connection {
             quic, stage, limit, ..
         } = connection;
+        if is_new {
+            let timeout = stage.greet(quic)?;
+            *limit = Some((self.now + timeout, timeout));
+        }
         if stage.advance(at, quic)? {
             *limit = Some((self.now + LOOK_EVERY, LOOK_EVERY));
         }

@@ -8,6 +8,7 @@ mod arrived;
 mod connection;
 mod connections;
 mod detached;
+mod dialling;
 mod error;
 mod keep_alive;
 mod line;

@@ -11,6 +11,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use super::refusal::Refusal;
 use super::shared::Shared;
 use super::siblings::Siblings;
+use crate::clock::Clock;
 use crate::handshake::{HandshakeError, Local};
 
 /// Handshakes that a process has under way with one replica: twice the places that a replica has for one network, so that none of those is idle.
@@ -57,6 +58,7 @@ pub struct Callee {
     pub replica: ReplicaId,
     pub address: SocketAddr,
     pub config: quinn::ClientConfig,
+    pub clock: Clock,
     pub local: Local,
     /// Whether to call from another port than before.
     pub from_other_port: bool,

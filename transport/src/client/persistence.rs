@@ -19,6 +19,7 @@ pub struct Persistence {
     backoff: Backoff,
     /// Consecutive attempts.
     unanswered: u32,
+    is_doubtful: bool,
 }
 
 impl Persistence {
@@ -26,6 +27,7 @@ impl Persistence {
         Persistence {
             backoff: Backoff::new(seed),
             unanswered: 0,
+            is_doubtful: false,
         }
     }
 
@@ -40,6 +42,15 @@ impl Persistence {
     /// Whether the next attempt uses another port.
     pub fn leaves_port(&self) -> bool {
         self.unanswered >= OTHER_PORT_AFTER && self.unanswered.is_power_of_two()
+    }
+
+    /// Whether the replica is probably not there: its connection has ended, or nothing listened at its port.
+    pub fn is_doubtful(&self) -> bool {
+        self.is_doubtful
+    }
+
+    pub fn doubt(&mut self, is_doubtful: bool) {
+        self.is_doubtful = is_doubtful;
     }
 
     /// The replica was reached.

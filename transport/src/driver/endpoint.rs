@@ -102,12 +102,13 @@ impl Credentials {
     pub fn new(
         identity: Identity,
         (local, mtu_max): (&Local, u16),
+        counters: &Arc<Counters>,
     ) -> Result<Credentials, TransportError> {
         let replica = local.replica.expect("only replicas accept connections");
         identity.expect_name(&replica_name(local.cluster, replica))?;
         identity.expect_alive()?;
         Ok(Credentials {
-            accepting: endpoint::server_config(&identity, local.version, mtu_max)?,
+            accepting: endpoint::server_config(&identity, (local.version, mtu_max), counters)?,
             dialling: endpoint::client_config(&identity, (Role::Peer, local.version), mtu_max)?,
             identity,
         })
@@ -128,7 +129,8 @@ impl Endpoint {
             return Err(TransportError::MtuMax { mtu_max });
         }
         let local = Local::of(config);
-        let credentials = Credentials::new(config.identity.clone(), (&local, config.mtu_max))?;
+        let credentials =
+            Credentials::new(config.identity.clone(), (&local, config.mtu_max), counters)?;
         let links = Links::new(config, counters, now)?;
         let quic = endpoint::endpoint_config(Some(&config.identity), config.mtu_max);
         let diallers = config.callers();

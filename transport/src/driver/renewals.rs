@@ -62,7 +62,11 @@ impl Renewals {
 impl Renewable for Renewals {
     /// Has the loop use `identity` from its next turn on.
     fn renew(&self, identity: Identity) -> Result<(), TransportError> {
-        let credentials = Credentials::new(identity.clone(), (&self.local, self.mtu_max))?;
+        let credentials = Credentials::new(
+            identity.clone(),
+            (&self.local, self.mtu_max),
+            &self.counters,
+        )?;
         let mut state = self.lock();
         state.identity = identity;
         state.credentials = Some(credentials);

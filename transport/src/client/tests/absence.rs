@@ -9,13 +9,12 @@ use super::{CLUSTER, REPLICA, address, identities, search};
 use crate::MTU_MIN;
 use crate::client::connection::Dialler;
 use crate::client::connections::local;
+use crate::client::dialling::Dialling;
 use crate::client::orders::{Call, HANDSHAKES_MAX, Orders, Waiting};
 use crate::client::persistence::Persistence;
 use crate::client::shared::Shared;
-use crate::endpoint::client_config;
 use crate::handshake::HandshakeError;
 use crate::lookup::{Family, Lookup, Resolver};
-use crate::version::{Role, Version};
 
 /// Attempts of somebody who searches, which take half a second.
 const ATTEMPTS: usize = 10;
@@ -33,15 +32,14 @@ impl Process {
     fn new(clients: usize) -> Process {
         let orders = Arc::new(Orders::default());
         let [_, identity] = identities();
-        let config =
-            client_config(&identity, (Role::Client, Version::NEWEST), MTU_MIN).expect("TLS");
+        let dialling = Dialling::new(&identity, MTU_MIN).expect("TLS");
         let of_client = |seed| {
             let clients = Arc::new(Shared::new(search(), Arc::clone(&orders)));
             let dialler = Dialler {
                 clients: Arc::clone(&clients),
                 orders: Arc::clone(&orders),
                 held: mpsc::channel(1).0,
-                config: config.clone(),
+                dialling: dialling.clone(),
                 lookup: Lookup::new(address(1).into(), Family::V4, Resolver::default()),
                 replica: REPLICA,
                 local: local(CLUSTER),

@@ -14,11 +14,14 @@ use crate::driver::streams::{InStream, OutStream};
 use crate::endpoint::{open_state_to_client, open_state_to_peer};
 use crate::handshake::{client_identity, expect_one_of};
 use crate::holder::ClientIdentity;
+use crate::tickets::expect_unexpired;
 use crate::version::{Role, Version};
 
 impl Endpoint {
     /// TLS is done. Now the other side has to say who it is, within a limited time.
     pub(super) fn greet(&mut self, at: usize, connection: &mut Connection) -> Result<(), End> {
+        let chain = connection.quic.crypto_session().peer_identity();
+        expect_unexpired(chain, &self.identity.clock())?;
         let timeout = match &connection.stage {
             Stage::Called(permit) => permit.handshake_max(),
             _ => self.local.timeout,
