@@ -80,6 +80,9 @@ pub struct Counters {
     pub protocol_violations: Counter,
     /// Packets that were sent twice, because their path is long and loses some.
     pub udp_copied_packets: Counter,
+    /// Packets that arrived in fragments, and fragments that became part of none.
+    pub udp_reassembled_packets: Counter,
+    pub udp_fragments_dropped: Counter,
 }
 
 /// Of each lane: frames and bytes sent, frames and bytes received.
@@ -164,10 +167,22 @@ impl Counters {
             self.gateway_over_limit_clients.get(),
         );
         report(metrics::PROTOCOL_VIOLATIONS, self.protocol_violations.get());
-        report(metrics::UDP_COPIED_PACKETS, self.udp_copied_packets.get());
-        self.socket.report_metrics(report);
+        self.report_datagrams(report);
         report(metrics::PROCESS_CPU_US, process_cpu_us());
         report(metrics::PROCESS_SLEEPS, process_sleeps());
+    }
+
+    fn report_datagrams(&self, report: &mut Report<'_>) {
+        report(metrics::UDP_COPIED_PACKETS, self.udp_copied_packets.get());
+        report(
+            metrics::UDP_REASSEMBLED_PACKETS,
+            self.udp_reassembled_packets.get(),
+        );
+        report(
+            metrics::UDP_FRAGMENTS_DROPPED,
+            self.udp_fragments_dropped.get(),
+        );
+        self.socket.report_metrics(report);
     }
 }
 

@@ -257,6 +257,8 @@ fn surviving_config(identity: &Identity) -> EndpointConfig {
     let ids = derived(identity, b"synod connection ids");
     let ids = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, ids.as_ref());
     let mut config = EndpointConfig::new(Arc::new(key));
+    // Otherwise a packet could be taken for a fragment.
+    config.grease_quic_bit(false);
     config.supported_versions(vec![QUIC_VERSION]);
     config.cid_generator(move || Box::new(ConnectionIds::new(ids.clone())));
     config

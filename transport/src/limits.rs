@@ -6,6 +6,7 @@ use synod_engine::wire::Lane;
 use crate::endpoint::{CLIENT_WINDOW_BYTES_MAX, CLIENT_WINDOW_BYTES_MIN, CONNECTION_BYTES_MAX};
 use crate::gso::PACKETS_MAX;
 use crate::handshake::{HANDSHAKE_MS, PATIENT_HANDSHAKE_MS};
+use crate::paths::PACKET_BYTES_MAX;
 use crate::version::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, Version};
 
 const KIB: usize = 1024;
@@ -16,6 +17,14 @@ const CONNECTION_STATE_BYTES: usize = 128 * KIB;
 /// The same for a client that says nothing: 26 KiB, or 36 KiB with quinn's tasks. What it sends and receives counts as part of
 /// its windows and queues.
 const CLIENT_STATE_BYTES: usize = 48 * KIB;
+
+/// The default rate from which fragments are sent. At it, a packet of the largest size leaves every other millisecond.
+pub const FRAGMENTS_FROM_BYTES_PER_S: u64 = 8_000_000;
+/// The fragments of a packet leave together, and nearly always arrive together. So few packets are unfinished at a time, and the
+/// oldest one gives way to another.
+pub const UNFINISHED_PACKETS_MAX: usize = 64;
+/// The memory for them, which strangers can fill.
+pub const REASSEMBLY_BYTES_MAX: usize = UNFINISHED_PACKETS_MAX * PACKET_BYTES_MAX as usize;
 
 /// The limits of a replica's transport.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +73,9 @@ pub struct Limits {
     pub protocol_max: u16,
     /// Whether the event loop's own driver receives the packets of a sender combined, as far as the kernel can do it.
     pub gro: bool,
+    /// From this rate on, a link of the event loop's own driver makes packets larger than an Ethernet carries, and sends them in
+    /// fragments. With `None`, this replica neither sends nor accepts any.
+    pub fragments_from_bytes_per_s: Option<u64>,
 }
 
 impl Default for Limits {
@@ -90,6 +102,7 @@ impl Default for Limits {
             gso_packets_max: PACKETS_MAX,
             protocol_max: PROTOCOL_VERSION,
             gro: true,
+            fragments_from_bytes_per_s: Some(FRAGMENTS_FROM_BYTES_PER_S),
         }
     }
 }
@@ -144,6 +157,7 @@ pub fn memory_budget(limits: &Limits, peers: usize) -> Vec<(&'static str, u64)> 
         // A reader may receive one more frame than there was room for.
         ("inbox", inbox + peers * limits.frame_bytes_max),
         ("handshakes", handshakes * CONNECTION_STATE_BYTES),
+        ("reassembly", REASSEMBLY_BYTES_MAX),
         ("clients_queue_bytes_max", limits.clients_queue_bytes_max),
         ("clients_windows", 2 * limits.clients_window_bytes()),
         (

@@ -120,6 +120,10 @@ synod_engine::define_metrics! {
     UDP_SENT_PACKETS: Counter, Packets;
     /// Those of them that were copies, sent because a long path loses packets at random.
     UDP_COPIED_PACKETS: Counter, Packets;
+    /// Packets of QUIC that arrived in several fragments, each of which counts as a packet received.
+    UDP_REASSEMBLED_PACKETS: Counter, Packets;
+    /// Fragments that were of no use, usually because another one of their packet was lost or late.
+    UDP_FRAGMENTS_DROPPED: Counter, Packets;
     /// Times that packets from peers and clients were received. Without io_uring, each is a system call.
     UDP_RECEIVES: Counter, Times;
     /// Packets received from peers and clients.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::counter::Counter;
 use crate::path::{MTU_MIN, Route};
+use crate::version::Role;
 
 /// The largest UDP payload of an Ethernet frame. If the first hop carries more than this, a later one may not.
 const ETHERNET_MTU: u16 = 1_472;
@@ -26,6 +27,14 @@ const HOSTS_MAX: usize = 1_024;
 /// because QUIC looks at padding byte by byte. When thousands of clients come back at once, most of them remain at packets
 /// of [`ETHERNET_MTU`].
 const PROBE_BYTES_PER_S: u64 = 2 * 1024 * 1024;
+
+/// The largest packet that is sent in fragments, thirteen of them. Larger ones would save little more, and lose more at once.
+pub const PACKET_BYTES_MAX: u16 = beyond(ETHERNET_MTU);
+
+/// The size from which a search that fails each time comes to `mtu` with its sixth step.
+const fn beyond(mtu: u16) -> u16 {
+    MTU_MIN + 64 * (mtu - MTU_MIN + 1) - 2
+}
 
 /// Which packet sizes a connection tries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +83,27 @@ impl Discovery {
             mtu_first: MTU_MIN,
             ..self
         }
+    }
+
+    /// The same for a connection that may send packets in fragments, if this path is narrow enough for that to pay. Whatever is
+    /// larger than `self.mtu_max` must not leave as it is.
+    pub fn with_fragments(self, role: Role) -> Option<Discovery> {
+        if !(MTU_MIN + STEP_MIN..=ETHERNET_MTU).contains(&self.mtu_max) {
+            return None;
+        }
+        let mtu_max = beyond(self.mtu_max);
+        let step_min = match role {
+            // Without fragments, it ends where it would have anyway.
+            Role::Peer => Discovery::confirm(self.mtu_max).step_min,
+            // Each probe that is dropped costs the replica a small packet or two, and there may be thousands of clients. So
+            // they try the largest size alone, and have the smallest one as long as they send little.
+            Role::Client => Discovery::confirm(mtu_max).step_min + 1,
+        };
+        Some(Discovery {
+            mtu_max,
+            step_min,
+            ..self
+        })
     }
 
     fn is_search(&self) -> bool {

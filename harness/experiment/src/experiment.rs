@@ -95,6 +95,8 @@ pub struct Tuning {
     pub idle_spin_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<DriverChoice>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fragments: Option<bool>,
 }
 
 impl Tuning {

@@ -64,6 +64,9 @@ fn fitted(mut limits: Limits, config: &ReplicaConfig) -> Limits {
         limits.gso_packets_max = 1;
     }
     limits.gro = config.file.transport.gro != Some(false);
+    if config.file.transport.fragments == Some(false) {
+        limits.fragments_from_bytes_per_s = None;
+    }
     set(&mut limits.protocol_max, config.file.transport.protocol_max);
     // The timers of the engine were chosen for the path: TLS and the Hello take four round trips of it.
     let engine = &config.engine;

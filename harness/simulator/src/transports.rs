@@ -153,8 +153,12 @@ impl Transports {
                 .collect(),
             resolver: Resolver::default(),
             identity: identities()[usize::from(replica.0)].clone(),
-            mtu_max: 9_000,
-            limits: Limits::default(),
+            // The first hop of most lives is an Ethernet, so that they may send fragments, and do at any rate.
+            mtu_max: if seed.is_multiple_of(3) { 9_000 } else { 1_472 },
+            limits: Limits {
+                fragments_from_bytes_per_s: Some(1),
+                ..Limits::default()
+            },
             terms: Terms::default(),
             seed,
         };

@@ -19,7 +19,7 @@ use super::refusal::Refusal;
 use super::search::Search;
 use super::shared::Shared;
 use crate::TransportError;
-use crate::driver::endpoint::Received;
+use crate::driver::received::Received;
 use crate::handshake::HandshakeError;
 use crate::paths::Paths;
 

@@ -13,14 +13,19 @@ use super::orders::Call;
 use super::shared::Shared;
 use crate::driver::connections::{Came, Connection, Connections};
 use crate::driver::end::End;
-use crate::driver::endpoint::Received;
+use crate::driver::fragmentation::Fragmentation;
+use crate::driver::received::Received;
 use crate::endpoint;
 use crate::handshake::HandshakeError;
 use crate::identity::replica_name;
+use crate::limits::FRAGMENTS_FROM_BYTES_PER_S;
 use crate::paths::Paths;
+use crate::version::Role;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, such an answer may be lost.
 const RESPONSES_MAX: usize = 64;
+/// A connection that finds so many others in its process is not expected to send much, and never sends fragments.
+const FRAGMENTING_MAX: usize = 32;
 
 /// The connections, each with the socket that it uses.
 pub struct Lines {
@@ -72,8 +77,8 @@ impl Lines {
 
     /// Takes in datagrams that came to this socket.
     pub fn receive(&mut self, socket: usize, mut received: Received) {
-        while let Some(came) = self.connections.receive(self.now, &mut received) {
-            match came {
+        while let Some(datagram) = received.take() {
+            match self.connections.receive(self.now, &received, datagram) {
                 Came::For(at) if self.current == Some(at) => {}
                 Came::For(at) => {
                     self.leave_current();
@@ -144,6 +149,9 @@ impl Lines {
         let (to, now) = (&call.to, self.now);
         let name = replica_name(to.local.cluster, to.replica);
         let discovery = self.paths.discovery(now, to.address, |_| None);
+        let is_one_of_few = self.calls.len() < FRAGMENTING_MAX && self.packets_max > 1;
+        let rate = is_one_of_few.then_some(FRAGMENTS_FROM_BYTES_PER_S);
+        let (discovery, fragmentation) = Fragmentation::plan(discovery, Role::Client, rate, now);
         let mut config = to.config.clone();
         config.transport_config(endpoint::line_transport(discovery));
         match self
@@ -154,8 +162,8 @@ impl Lines {
             Ok((ConnectionHandle(at), quic)) => {
                 let timeout = to.local.timeout;
                 self.calls.insert(call.number, at);
-                self.connections.insert(at, quic, Line::new(call, socket));
-                let connection = self.connections.get_mut(at).expect("just inserted");
+                let connection = self.connections.insert(at, quic, Line::new(call, socket));
+                connection.fragmentation = fragmentation;
                 connection.limit = Some((now + timeout, timeout));
             }
             Err(error) => {
@@ -337,7 +345,7 @@ impl Lines {
         self.calls.remove(&connection.stage.call);
         if connection.stage.end(end) {
             let address: SocketAddr = connection.quic.remote_address();
-            let mtu = connection.quic.current_mtu();
+            let mtu = connection.mtu();
             self.paths.learn(self.now, address.ip(), mtu);
         }
     }

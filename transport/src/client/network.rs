@@ -117,6 +117,7 @@ impl Turning {
         self.orders.take(&mut self.taken);
         for call in self.taken.calls.drain(..) {
             let socket = self.sockets.of(&call.to, |socket| self.lines.uses(socket));
+            self.lines.packets_max = self.sockets.packets_max();
             self.lines.call(call, socket);
         }
         for call in self.taken.hang_ups.drain(..) {

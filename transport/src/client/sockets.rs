@@ -17,7 +17,7 @@ use tokio::task::AbortHandle;
 
 use super::ClientConfig;
 use super::orders::{Callee, Orders};
-use crate::driver::endpoint::Received;
+use crate::driver::received::Received;
 use crate::driver::socket::DatagramSocket;
 use crate::lookup::Family;
 use crate::{MTU_MIN, TransportError};

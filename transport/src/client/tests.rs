@@ -1,6 +1,7 @@
 //! Many clients that return at once, on a network without sockets and a clock.
 
 mod absence;
+mod heavy;
 mod idle;
 mod restless;
 
@@ -19,7 +20,8 @@ use super::detached::DetachedClients;
 use super::search::Search;
 use super::shared::Shared;
 use crate::counters::Counters;
-use crate::driver::endpoint::{Endpoint, Received};
+use crate::driver::endpoint::Endpoint;
+use crate::driver::received::Received;
 use crate::driver::streams::OutStream;
 use crate::driver::trains::{Train, Trains};
 use crate::paths::Paths;
@@ -76,6 +78,10 @@ struct World {
 impl World {
     /// All clients call at the same moment.
     fn new(clients: usize, delay: Duration) -> World {
+        World::with_mtu(clients, delay, MTU_MIN)
+    }
+
+    fn with_mtu(clients: usize, delay: Duration, mtu_max: u16) -> World {
         let [replica, client] = identities();
         let (origin, counters) = (Instant::now(), Arc::default());
         let config = TransportConfig {
@@ -87,12 +93,12 @@ impl World {
             peers: Vec::new(),
             resolver: Resolver::default(),
             identity: replica,
-            mtu_max: MTU_MIN,
+            mtu_max,
             limits: Limits::default(),
             terms: Terms::default(),
             seed: 1,
         };
-        let paths = Paths::new(MTU_MIN, Arc::default(), |_| None);
+        let paths = Paths::new(mtu_max, Arc::default(), |_| None);
         let replica = Endpoint::new(&config, &counters, (paths, false, None), origin);
         let calling = ClientConfig {
             cluster: CLUSTER,
@@ -103,7 +109,7 @@ impl World {
             reads: ReadMode::default(),
             outstanding_max: 1,
             request_bytes_max: super::REQUEST_BYTES_MAX,
-            mtu_max: MTU_MIN,
+            mtu_max,
             seed: 1,
         };
         World {

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use bytes::{Buf, BufMut, BytesMut};
 use quinn_proto::{EcnCodepoint, Transmit};
 
-use super::endpoint::Received;
+use super::received::Received;
 
 /// Room for the marks of congestion, the size of the datagrams and the local address, in either direction. A socket for both
 /// families may be told the marks twice.

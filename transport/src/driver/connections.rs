@@ -3,13 +3,15 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use bytes::BytesMut;
 use quinn_proto::{ConnectionHandle, DatagramEvent, Event, Incoming, Transmit};
 use synod_engine::ids::ReplicaId;
 
 use super::client::ClientStream;
-use super::endpoint::Received;
+use super::fragmentation::Fragmentation;
 use super::greeting::{ClientGreeting, PeerGreeting};
 use super::peer::PeerStreams;
+use super::received::Received;
 use super::redundancy::{PathState, ROUND_TRIP_MIN, Redundancy};
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
@@ -21,6 +23,8 @@ pub struct Connection<S = Stage> {
     pub stage: S,
     /// When the current stage has to be over, and how long it may take.
     pub limit: Option<(Instant, Duration)>,
+    /// Only if its packets may grow beyond what its path carries.
+    pub fragmentation: Option<Fragmentation>,
     redundancy: Redundancy,
 }
 
@@ -45,6 +49,26 @@ impl<S> Connection<S> {
             }
         }
         news
+    }
+
+    /// The size of its largest datagrams.
+    pub fn mtu(&self) -> u16 {
+        let (mtu, fragmentation) = (self.quic.current_mtu(), self.fragmentation.as_ref());
+        fragmentation.map_or(mtu, |each| each.datagram_bytes(mtu))
+    }
+
+    /// Writes up to `datagrams_max` datagrams to `buffer`. `spare` is an empty one, and may be exchanged for it.
+    fn transmit(
+        &mut self,
+        (now, datagrams_max): (Instant, usize),
+        buffer: &mut Vec<u8>,
+        spare: &mut Vec<u8>,
+    ) -> Option<Transmit> {
+        let Some(fragmentation) = &mut self.fragmentation else {
+            let packets_max = packets_of(usize::from(self.quic.current_mtu())).min(datagrams_max);
+            return self.quic.poll_transmit(now, packets_max, buffer);
+        };
+        fragmentation.transmit(&mut self.quic, (now, datagrams_max), buffer, spare)
     }
 
     /// When something has to be done with it, even if nothing arrives.
@@ -143,17 +167,12 @@ impl<S> Connections<S> {
         }
     }
 
-    /// Takes in the next one of the datagrams, if there is any left.
-    pub fn receive(&mut self, now: Instant, received: &mut Received) -> Option<Came> {
-        if received.bytes.is_empty() {
-            return None;
-        }
-        let bytes = received.datagram_bytes.clamp(1, received.bytes.len());
-        let datagram = received.bytes.split_to(bytes);
+    /// Takes in one of the datagrams that were `received`.
+    pub fn receive(&mut self, now: Instant, received: &Received, datagram: BytesMut) -> Came {
         let (from, to, ecn) = (received.from, received.to, received.ecn);
         let mut answer = Vec::new();
         let event = self.quic.handle(now, from, to, ecn, datagram, &mut answer);
-        Some(match event {
+        match event {
             Some(DatagramEvent::ConnectionEvent(ConnectionHandle(at), event)) => {
                 let connection = self.get_mut(at).expect("QUIC knows this connection");
                 connection.quic.handle_event(event);
@@ -162,10 +181,15 @@ impl<S> Connections<S> {
             Some(DatagramEvent::NewConnection(incoming)) => Came::Caller(Box::new(incoming)),
             Some(DatagramEvent::Response(transmit)) => Came::Answer(transmit, answer),
             None => Came::Nothing,
-        })
+        }
     }
 
-    pub fn insert(&mut self, at: usize, quic: quinn_proto::Connection, stage: S) {
+    pub fn insert(
+        &mut self,
+        at: usize,
+        quic: quinn_proto::Connection,
+        stage: S,
+    ) -> &mut Connection<S> {
         if self.all.len() <= at {
             self.all.resize_with(at + 1, || None);
             self.notes.resize(at + 1, Note::default());
@@ -175,9 +199,11 @@ impl<S> Connections<S> {
             quic,
             stage,
             limit: None,
+            fragmentation: None,
             redundancy: Redundancy::default(),
         }));
         self.note_event(at);
+        self.get_mut(at).expect("just inserted")
     }
 
     pub fn get(&self, at: usize) -> Option<&Connection<S>> {
@@ -284,10 +310,9 @@ impl<S> Connections<S> {
         packets_max: usize,
         buffer: &mut Vec<u8>,
     ) -> Option<Transmit> {
-        let connection = self.get_mut(at).expect("it is listed");
+        let connection = self.all[at].as_deref_mut().expect("it is listed");
         let mtu = usize::from(connection.quic.current_mtu());
-        let packets_max = packets_of(mtu).min(packets_max);
-        let transmit = connection.quic.poll_transmit(now, packets_max, buffer);
+        let transmit = connection.transmit((now, packets_max), buffer, &mut self.spare);
         match &transmit {
             // It is the turn of the others. After a short packet there is rarely another one, which is found out while
             // the connection is at hand.
@@ -328,11 +353,11 @@ impl<S> Connections<S> {
     /// What QUIC has to say at once to what was received, such as an acknowledgement that is due. Usually that is nothing.
     pub fn respond(&mut self, at: usize, now: Instant) -> Option<(Transmit, Vec<u8>)> {
         let connection = self.all.get_mut(at).and_then(Option::as_deref_mut)?;
-        let transmit = connection.quic.poll_transmit(now, 1, &mut self.spare);
-        match transmit {
+        let mut contents = Vec::new();
+        match connection.transmit((now, 1), &mut contents, &mut self.spare) {
             Some(transmit) => {
                 self.note_output(at);
-                Some((transmit, std::mem::take(&mut self.spare)))
+                Some((transmit, contents))
             }
             None => {
                 self.schedule(at);

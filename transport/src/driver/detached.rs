@@ -9,7 +9,8 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::seams::Arrival;
 use synod_engine::wire::{Frame, Lane};
 
-use super::endpoint::{Endpoint, Received};
+use super::endpoint::Endpoint;
+use super::received::Received;
 use crate::counters::Counters;
 use crate::paths::Paths;
 use crate::{TransportConfig, TransportError};

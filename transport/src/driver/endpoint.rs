@@ -6,12 +6,11 @@ mod frames;
 mod greetings;
 
 use std::collections::VecDeque;
-use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use quinn_proto::{ClientConfig, EcnCodepoint, Incoming, ServerConfig, Transmit, VarInt};
+use quinn_proto::{ClientConfig, Incoming, ServerConfig, Transmit, VarInt};
 use synod_engine::ids::ReplicaId;
 use synod_engine::seams::Arrival;
 
@@ -19,8 +18,11 @@ use super::caller_queue::CallerQueue;
 use super::clients::Clients;
 use super::connections::{Came, Connection, Connections, Stage};
 use super::end::End;
+use super::fragments::Fragment;
 use super::greeting::{Manners, peer_certificate};
 use super::links::Links;
+use super::reassembly::Reassembly;
+use super::received::Received;
 use crate::arrivals::Arrivals;
 use crate::certificate::Fingerprint;
 use crate::close::CloseCode;
@@ -30,7 +32,7 @@ use crate::handshake::{HandshakeError, Local};
 use crate::handshake_limiter::HandshakeLimiter;
 use crate::identity::{Identity, replica_name};
 use crate::limits::Limits;
-use crate::paths::Paths;
+use crate::paths::{PACKET_BYTES_MAX, Paths};
 use crate::rate_limited_log::RateLimitedLog;
 use crate::socket_counters::packets_in;
 use crate::version::Role;
@@ -64,6 +66,7 @@ pub struct Endpoint {
     waiting: CallerQueue,
     /// What is sent before the output of the connections.
     responses: VecDeque<(Transmit, Vec<u8>)>,
+    reassembly: Reassembly,
     connections: Connections,
     /// The connection for which the last datagram came, if it has not been looked at since.
     current: Option<usize>,
@@ -78,16 +81,6 @@ pub struct Endpoint {
     /// messages about the former.
     log: RateLimitedLog,
     strangers: RateLimitedLog,
-}
-
-/// Datagrams of equal size, except for the last, that were received together.
-#[derive(Debug)]
-pub struct Received {
-    pub from: SocketAddr,
-    pub to: Option<IpAddr>,
-    pub ecn: Option<EcnCodepoint>,
-    pub datagram_bytes: usize,
-    pub bytes: BytesMut,
 }
 
 /// The configuration of QUIC that depends on the identity of this replica.
@@ -132,7 +125,11 @@ impl Endpoint {
         let credentials =
             Credentials::new(config.identity.clone(), (&local, config.mtu_max), counters)?;
         let links = Links::new(config, counters, now)?;
-        let quic = endpoint::endpoint_config(Some(&config.identity), config.mtu_max);
+        let packet_bytes_max = match config.limits.fragments_from_bytes_per_s {
+            Some(_) => config.mtu_max.max(PACKET_BYTES_MAX),
+            None => config.mtu_max,
+        };
+        let quic = endpoint::endpoint_config(Some(&config.identity), packet_bytes_max);
         let diallers = config.callers();
         let quic = quinn_proto::Endpoint::new(
             Arc::new(quic),
@@ -156,12 +153,13 @@ impl Endpoint {
             callers: VecDeque::new(),
             waiting: CallerQueue::default(),
             responses: VecDeque::new(),
+            reassembly: Reassembly::default(),
             connections: Connections::new(quic),
             current: None,
             links,
             clients: Clients::default(),
             arrivals: Arrivals::new(config.limits.clone(), Arc::clone(counters)),
-            packets_max: usize::MAX,
+            packets_max: config.limits.gso_packets_max,
             is_closing: false,
             counters: Arc::clone(counters),
             log: RateLimitedLog::default(),
@@ -176,8 +174,8 @@ impl Endpoint {
 
     /// Takes in datagrams.
     pub fn receive(&mut self, mut received: Received) {
-        while let Some(came) = self.connections.receive(self.now, &mut received) {
-            match came {
+        while let Some(packet) = self.next_packet(&mut received) {
+            match self.connections.receive(self.now, &received, packet) {
                 Came::For(at) if self.current == Some(at) => {}
                 Came::For(at) => {
                     self.leave_current();
@@ -186,6 +184,23 @@ impl Endpoint {
                 Came::Caller(incoming) => self.note_caller(*incoming),
                 Came::Answer(transmit, contents) => self.respond(transmit, contents),
                 Came::Nothing => {}
+            }
+        }
+    }
+
+    /// The next datagram that is no fragment, or the next packet that fragments complete.
+    fn next_packet(&mut self, received: &mut Received) -> Option<BytesMut> {
+        loop {
+            let accepts = self.limits.fragments_from_bytes_per_s.is_some();
+            let Some(fragment) = Fragment::of(received.peek()).filter(|_| accepts) else {
+                return received.take();
+            };
+            let packet = self
+                .reassembly
+                .add(received.from, &fragment, &self.counters);
+            received.skip();
+            if packet.is_some() {
+                return packet;
             }
         }
     }
@@ -419,7 +434,7 @@ impl Endpoint {
         connection.limit = None;
         let address = connection.quic.remote_address();
         if matches!(connection.stage, Stage::Peer(_) | Stage::Client(_)) {
-            let mtu = connection.quic.current_mtu();
+            let mtu = connection.mtu();
             self.paths.learn(self.now, address.ip(), mtu);
         }
         match std::mem::replace(&mut connection.stage, Stage::Closed) {

@@ -37,7 +37,8 @@ const LOOKUP_EVERY: Duration = Duration::from_millis(10);
 const EXPECT_AGAIN: Duration = Duration::from_secs(10);
 
 /// Sends frames to peers and clients over QUIC, without any task or thread. The loop that owns it calls
-/// [`DirectNetwork::sleep`], and then [`DirectNetwork::receive`] and [`DirectNetwork::drain`]. All connections are closed when it is dropped.
+/// [`DirectNetwork::sleep`], and then [`DirectNetwork::receive`] and [`DirectNetwork::drain`]. All connections are
+/// closed when it is dropped.
 pub struct DirectNetwork {
     endpoint: Endpoint,
     socket: DatagramSocket,
@@ -77,7 +78,8 @@ impl DirectNetwork {
         let local_addr = socket.local_addr().map_err(refused)?;
         let paths = Paths::new(config.mtu_max, Arc::clone(&counters.paths_spared), route_to);
         let network = (paths, socket.may_fragment(), None);
-        let endpoint = Endpoint::new(config, &counters, network, now)?;
+        let mut endpoint = Endpoint::new(config, &counters, network, now)?;
+        endpoint.set_packets_max(socket.packets_max());
         let family = Family::of_listener(local_addr.ip());
         let named = config.peers.iter().filter(|(_, at)| at.socket().is_none());
         let named = named.map(|(peer, address)| NamedPeer {

@@ -13,7 +13,7 @@ use quinn_proto::{EcnCodepoint, Transmit};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::batch::{BatchRoom, Sent};
-use super::endpoint::Received;
+use super::received::Received;
 use super::refusals;
 use super::trains::{Train, Trains};
 use super::uring::Ring;

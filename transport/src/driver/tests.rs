@@ -1,5 +1,6 @@
 //! Replicas joined by a simulated network. Every failure names the seed of its faults.
 
+mod fragments;
 mod world;
 
 use std::net::SocketAddr;

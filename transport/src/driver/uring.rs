@@ -21,7 +21,7 @@ use io_uring::{IoUring, cqueue, opcode, squeue};
 
 use super::ancillary::{CONTROL_BYTES, Envelope};
 use super::batch::{BATCH_MAX, Batch, Sent};
-use super::endpoint::Received;
+use super::received::Received;
 use super::socket::{EVENTS, TRAIN_BYTES_MAX, TRAINS};
 
 const NAME_BYTES: usize = size_of::<libc::sockaddr_in6>().next_multiple_of(8);

@@ -50,6 +50,7 @@ impl ChaosPlan {
                 // The cores are needed for everything else.
                 idle_spin_us: Some(0),
                 driver: None,
+                fragments: None,
             },
             // Each client has one operation at a time.
             load: Load::closed(arguments.clients, arguments.clients),

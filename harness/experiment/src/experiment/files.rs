@@ -92,6 +92,7 @@ impl Plan {
             },
             transport: TransportTable {
                 driver: self.tuning.driver,
+                fragments: self.tuning.fragments,
                 ..TransportTable::default()
             },
             metrics: MetricsTable::default(),

@@ -103,6 +103,9 @@ pub struct RunArguments {
     /// Who sends and receives the datagrams of a replica [default: uring]
     #[arg(long, value_enum)]
     pub driver: Option<DriverChoice>,
+    /// Keep all packets as small as the network carries, instead of sending large ones in fragments under load
+    #[arg(long)]
+    pub no_fragments: bool,
     /// Largest UDP payload that path discovery may reach [default: what the interfaces to the replicas carry, which is
     /// 65000 on a loopback interface of 65536 bytes, 8972 with jumbo frames and 1472 without]
     #[arg(long, value_name = "BYTES", value_parser = count::<u16>(1_200..=65_535))]
@@ -172,6 +175,7 @@ impl RunArguments {
             mtu_max: self.mtu,
             tuning: Tuning {
                 driver: self.driver,
+                fragments: self.no_fragments.then_some(false),
                 ..Tuning::default()
             },
             snapshot_distance_bytes: self.snapshot_distance,

@@ -107,6 +107,8 @@ pub struct TransportTable {
     pub gso: Option<bool>,
     /// Whether the kernel may combine packets that it has received.
     pub gro: Option<bool>,
+    /// Whether heavy traffic on an Ethernet has packets that are larger than it carries, in fragments.
+    pub fragments: Option<bool>,
     /// The newest version of the network format to speak. An older one imitates an earlier release, for tests of upgrades.
     pub protocol_max: Option<u16>,
 }

@@ -8,8 +8,9 @@ use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 
 use super::Endpoint;
 use crate::backoff;
-use crate::driver::connections::Stage;
+use crate::driver::connections::{Connection, Stage};
 use crate::driver::end::End;
+use crate::driver::fragmentation::Fragmentation;
 use crate::endpoint;
 use crate::handshake::HandshakeError;
 use crate::handshake_limiter::{HandshakeRequest, Verdict};
@@ -96,16 +97,17 @@ impl Endpoint {
         match verdict {
             Verdict::Accept(permit) => {
                 self.counters.handshakes_begun.add(1);
-                let accepting = Some(self.accepting_from(address));
-                match self
-                    .connections
-                    .quic
-                    .accept(incoming, self.now, &mut response, accepting)
-                {
+                let (accepting, fragmentation) = self.accepting_from(address);
+                match self.connections.quic.accept(
+                    incoming,
+                    self.now,
+                    &mut response,
+                    Some(accepting),
+                ) {
                     Ok((ConnectionHandle(at), quic)) => {
                         let timeout = permit.handshake_max();
-                        self.connections.insert(at, quic, Stage::Called(permit));
-                        let connection = self.connections.get_mut(at).expect("just inserted");
+                        let connection = self.connections.insert(at, quic, Stage::Called(permit));
+                        connection.fragmentation = fragmentation;
                         connection.limit = Some((self.now + timeout, timeout));
                     }
                     Err(error) => {
@@ -148,28 +150,46 @@ impl Endpoint {
         }
     }
 
-    fn accepting_from(&mut self, address: SocketAddr) -> Arc<ServerConfig> {
+    fn accepting_from(
+        &mut self,
+        address: SocketAddr,
+    ) -> (Arc<ServerConfig>, Option<Fragmentation>) {
         let caller = match self.limiter.is_peer_address(address) {
             true => Role::Peer,
             false => Role::Client,
         };
-        let discovery = self.discovery(address);
+        let (discovery, fragmentation) = match caller {
+            Role::Peer => self.discovery_for_peer(address),
+            Role::Client => (self.discovery(address), None),
+        };
         let mut accepting = self.accepting.clone();
         accepting.transport_config(endpoint::accepting_transport(
             caller,
             discovery,
             self.clients.len(),
         ));
-        Arc::new(accepting)
+        (Arc::new(accepting), fragmentation)
+    }
+
+    /// Which packet sizes a new link tries, and what divides those that its path does not carry.
+    fn discovery_for_peer(&mut self, address: SocketAddr) -> (Discovery, Option<Fragmentation>) {
+        let discovery = self.discovery(address);
+        // Fragments leave as trains.
+        let has_trains = self.packets_max > 1;
+        let from_bytes_per_s = self
+            .limits
+            .fragments_from_bytes_per_s
+            .filter(|_| has_trains);
+        Fragmentation::plan(discovery, Role::Peer, from_bytes_per_s, self.now)
     }
 
     /// Which packet sizes a new connection tries.
     fn discovery(&mut self, address: SocketAddr) -> Discovery {
         let connections = &self.connections;
         self.paths.discovery(self.now, address, |host| {
-            let all = connections.iter().map(|(_, each)| &each.quic);
-            let of_host = all.filter(|quic| quic.remote_address().ip().to_canonical() == host);
-            of_host.map(quinn_proto::Connection::current_mtu).max()
+            let all = connections.iter().map(|(_, each)| each);
+            let of_host = all.filter(|each| each.quic.remote_address().ip().to_canonical() == host);
+            of_host.map(Connection::mtu).max()
         })
     }
 
@@ -208,7 +228,7 @@ impl Endpoint {
 
     fn dial(&mut self, peer: ReplicaId, address: SocketAddr) {
         let name = replica_name(self.local.cluster, peer);
-        let discovery = self.discovery(address);
+        let (discovery, fragmentation) = self.discovery_for_peer(address);
         let mut dialling = self.dialling.clone();
         dialling.transport_config(endpoint::dialling_transport(Role::Peer, discovery));
         match self
@@ -217,8 +237,8 @@ impl Endpoint {
             .connect(self.now, dialling, address, &name)
         {
             Ok((ConnectionHandle(at), quic)) => {
-                self.connections.insert(at, quic, Stage::Dialled(peer));
-                let connection = self.connections.get_mut(at).expect("just inserted");
+                let connection = self.connections.insert(at, quic, Stage::Dialled(peer));
+                connection.fragmentation = fragmentation;
                 let timeout = self.local.timeout;
                 connection.limit = Some((self.now + timeout, timeout));
                 let link = self.links.get_mut(peer).expect("it is dialled");

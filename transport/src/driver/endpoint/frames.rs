@@ -171,7 +171,7 @@ impl Endpoint {
     #[cfg(test)]
     pub fn mtu(&self, peer: ReplicaId) -> Option<usize> {
         let connection = self.connections.get(self.links.connection(peer)?)?;
-        Some(usize::from(connection.quic.current_mtu()))
+        Some(usize::from(connection.mtu()))
     }
 
     /// The number of connections, including those that end.
@@ -193,7 +193,12 @@ impl Endpoint {
             let up = self.links.iter().filter_map(|link| link.up);
             up.filter_map(|at| self.connections.get(at))
         };
-        LinkReport::of(up().map(|connection| connection.quic.stats())).report_metrics(report);
+        let stats = up().map(|connection| {
+            let mut stats = connection.quic.stats();
+            stats.path.current_mtu = connection.mtu();
+            stats
+        });
+        LinkReport::of(stats).report_metrics(report);
         let otherwise = up().filter(|connection| match &connection.stage {
             Stage::Peer(streams) => streams.has_other_limits,
             _ => false,

@@ -12,7 +12,8 @@ use synod_engine::seams::Arrival;
 use synod_engine::wire::{Frame, Lane};
 
 use crate::counters::{Counters, lane_index};
-use crate::driver::endpoint::{Endpoint, Received};
+use crate::driver::endpoint::Endpoint;
+use crate::driver::received::Received;
 use crate::path::Route;
 use crate::paths::Paths;
 use crate::{

@@ -1,0 +1,37 @@
+//! A client that sends much over an Ethernet.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_engine::wire::client::ClientMessage;
+
+use super::{REPLICA, World};
+
+/// Sends so many bytes every two milliseconds for a second. Returns the number of packets that arrived in fragments.
+fn reassembled(bytes: usize) -> u64 {
+    let mut world = World::with_mtu(1, Duration::from_micros(50), 1_472);
+    world.until_connected(1);
+    let head = Bytes::copy_from_slice(&(bytes as u32).to_le_bytes());
+    // The replica of this test does not look into it.
+    let body = Bytes::from(vec![ClientMessage::Status.encode()[4]; bytes]);
+    for _ in 0..500 {
+        let has_room = world.clients.clients(0).change(|core| {
+            let (_, out) = core.replica(REPLICA).up.as_mut().expect("it is connected");
+            // This has the queue looked at.
+            out.push(&head, &body) && core.order(REPLICA, &ClientMessage::Status).is_some()
+        });
+        assert!(has_room, "the connection does not keep up");
+        let until = world.now + Duration::from_millis(2);
+        world.run_until(|world| world.now >= until);
+    }
+    assert_eq!(world.counters.udp_fragments_dropped.get(), 0);
+    assert!(world.counters.client_received.bytes.get() >= 490 * bytes as u64);
+    world.counters.udp_reassembled_packets.get()
+}
+
+#[test]
+fn only_a_client_that_sends_much_has_its_packets_in_fragments() {
+    assert_eq!(reassembled(2_000), 0);
+    let large = reassembled(100_000);
+    assert!(large > 1_000, "{large}");
+}

@@ -1,0 +1,118 @@
+//! Links over an Ethernet, on which packets become larger than it carries.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use synod_engine::wire::Lane;
+
+use super::world::World;
+use super::{SECOND, millis};
+use crate::Limits;
+use crate::path::Route;
+
+fn ethernet(_: SocketAddr) -> Option<Route> {
+    Some(Route {
+        mtu: 1_472,
+        is_local: false,
+    })
+}
+
+/// Two replicas that are linked over a path with this MTU, which swallows larger datagrams.
+fn linked(mtu: usize, limits: Limits) -> World {
+    let mut world = World::with(2, 13, ethernet, limits);
+    world.path.mtu = mtu;
+    world.run(SECOND, false);
+    world
+}
+
+/// Sends a frame of so many bytes every two milliseconds. Returns the number of packets that arrived in fragments.
+fn stream(world: &mut World, bytes: usize, time: Duration) -> u64 {
+    let reassembled = |world: &World| world.sum(|counters| counters.udp_reassembled_packets.get());
+    let before = reassembled(world);
+    for _ in 0..time.as_millis() / 2 {
+        world.send_frame(0, 1, Lane::Data, bytes);
+        world.run(millis(2), false);
+    }
+    reassembled(world) - before
+}
+
+/// Ten megabytes in a second, and half as many.
+const HEAVY: usize = 20_000;
+const LIGHT: usize = HEAVY / 2;
+
+fn expect_nothing_is_missing(mut world: World) {
+    world.run(SECOND, false);
+    assert_eq!(world.gaps(), 0);
+    world.expect_all_arrived();
+}
+
+#[test]
+fn a_heavy_stream_has_large_packets_in_datagrams_that_its_path_carries() {
+    for mtu in [1_472, 1_400] {
+        let mut world = linked(mtu, Limits::default());
+        let found = world.mtu(0, 1);
+        assert!(found > 1_300 && found <= mtu, "{found}");
+        assert_eq!(stream(&mut world, LIGHT, SECOND), 0);
+        stream(&mut world, HEAVY, SECOND);
+        // Each frame takes a large packet, and its rest may fit into a datagram.
+        let large = stream(&mut world, HEAVY, millis(200));
+        assert!(
+            (100..=200).contains(&large),
+            "{large} packets for 100 frames"
+        );
+        assert_eq!(world.mtu(0, 1), found);
+        assert_eq!(
+            world.sum(|counters| counters.udp_fragments_dropped.get()),
+            0
+        );
+        expect_nothing_is_missing(world);
+    }
+}
+
+#[test]
+fn packets_are_small_while_the_path_loses_some_and_grow_again_afterwards() {
+    let mut world = linked(1_472, Limits::default());
+    assert!(stream(&mut world, HEAVY, SECOND) > 0);
+    world.path.lost_percent = 1;
+    stream(&mut world, HEAVY, SECOND);
+    assert_eq!(stream(&mut world, HEAVY, 2 * SECOND), 0);
+    assert_eq!(world.mtu(0, 1), 1_472);
+    world.path.lost_percent = 0;
+    assert!(stream(&mut world, HEAVY, SECOND) > 0);
+    expect_nothing_is_missing(world);
+}
+
+#[test]
+fn a_path_that_begins_to_reorder_or_shrinks_stops_no_frame() {
+    let changes: [fn(&mut World); 2] = [
+        |world| world.path.jitter = Duration::from_micros(200),
+        |world| world.path.mtu = 1_280,
+    ];
+    for change in changes {
+        let mut world = linked(1_472, Limits::default());
+        assert!(stream(&mut world, HEAVY, SECOND) > 0);
+        change(&mut world);
+        stream(&mut world, HEAVY, SECOND);
+        assert_eq!(world.sum(|counters| counters.link_reconnects.get()), 0);
+        expect_nothing_is_missing(world);
+    }
+}
+
+#[test]
+fn there_are_none_on_a_long_path_or_without_trains_or_if_they_are_turned_off() {
+    let mut long = World::with(2, 13, ethernet, Limits::default());
+    long.path.delay = millis(10);
+    long.run(2 * SECOND, false);
+    let no_trains = Limits {
+        gso_packets_max: 1,
+        ..Limits::default()
+    };
+    let off = Limits {
+        fragments_from_bytes_per_s: None,
+        ..Limits::default()
+    };
+    for mut world in [long, linked(1_472, no_trains), linked(1_472, off)] {
+        assert_eq!(stream(&mut world, HEAVY, SECOND), 0);
+        expect_nothing_is_missing(world);
+    }
+}
