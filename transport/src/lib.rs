@@ -16,6 +16,7 @@ mod address;
 mod arrivals;
 mod authority;
 mod backoff;
+mod cache;
 mod certificate;
 mod certificates;
 pub mod client;

@@ -13,6 +13,7 @@ use super::greeting::{ClientGreeting, PeerGreeting};
 use super::peer::PeerStreams;
 use super::received::Received;
 use super::redundancy::{PathState, ROUND_TRIP_MIN, Redundancy};
+use crate::cache::prefetch;
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;
@@ -130,6 +131,8 @@ pub struct Connections<S = Stage> {
     deadlines: BTreeSet<(Instant, usize)>,
     /// An empty buffer.
     spare: Vec<u8>,
+    /// The connection that was last loaded into the cache.
+    loaded: usize,
 }
 
 #[derive(Clone, Default)]
@@ -164,6 +167,7 @@ impl<S> Connections<S> {
             dirty: VecDeque::new(),
             deadlines: BTreeSet::new(),
             spare: Vec::new(),
+            loaded: usize::MAX,
         }
     }
 
@@ -174,6 +178,7 @@ impl<S> Connections<S> {
         let event = self.quic.handle(now, from, to, ecn, datagram, &mut answer);
         match event {
             Some(DatagramEvent::ConnectionEvent(ConnectionHandle(at), event)) => {
+                self.load(at);
                 let connection = self.get_mut(at).expect("QUIC knows this connection");
                 connection.quic.handle_event(event);
                 Came::For(at)
@@ -181,6 +186,16 @@ impl<S> Connections<S> {
             Some(DatagramEvent::NewConnection(incoming)) => Came::Caller(Box::new(incoming)),
             Some(DatagramEvent::Response(transmit)) => Came::Answer(transmit, answer),
             None => Came::Nothing,
+        }
+    }
+
+    /// Loads a connection into the cache. A packet touches most of its kilobytes.
+    fn load(&mut self, at: usize) {
+        if std::mem::replace(&mut self.loaded, at) != at
+            && let Some(connection) = self.get(at)
+        {
+            prefetch(connection);
+            prefetch(connection.quic.congestion_state());
         }
     }
 
@@ -295,6 +310,7 @@ impl<S> Connections<S> {
     pub fn next_output(&mut self) -> Option<usize> {
         while let Some(at) = self.dirty.front().copied() {
             if self.notes[at].is_dirty && self.all[at].is_some() {
+                self.load(at);
                 return Some(at);
             }
             self.notes[at].is_dirty = false;
