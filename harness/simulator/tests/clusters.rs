@@ -10,4 +10,3 @@ mod narrow_links;
 mod regressions;
 mod replicated;
 mod share;
-mod storms;

@@ -47,7 +47,10 @@ const TESTS: [(&str, &[&str]); 5] = [
             "traps",
         ],
     ),
-    ("synod-simulator", &["synod_simulator", "checkers"]),
+    (
+        "synod-simulator",
+        &["synod_simulator", "checkers", "storms"],
+    ),
     (
         "synod-linearizability",
         &["synod_linearizability", "histories"],

@@ -122,6 +122,20 @@ impl Bug {
         Bug::new(name, mistake, (false, test), edits)
     }
 
+    /// Of what no seed does, but this test of this package.
+    const fn tested(
+        name: &'static str,
+        mistake: &'static str,
+        (package, test): (&'static str, &'static str),
+        edits: &'static [Edit],
+    ) -> Bug {
+        let test = Catcher::Test {
+            package,
+            name: test,
+        };
+        Bug::new(name, mistake, (false, test), edits)
+    }
+
     const fn of_files(
         name: &'static str,
         mistake: &'static str,

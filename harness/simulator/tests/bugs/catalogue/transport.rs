@@ -15,6 +15,16 @@ const STREAMS: &str = "transport/src/driver/streams.rs";
 const PEER: &str = "transport/src/driver/peer.rs";
 const ARRIVALS: &str = "transport/src/arrivals.rs";
 const CUTTER: &str = "transport/src/frame.rs";
+const DIALLING: &str = "transport/src/client/connection.rs";
+const FRAGMENTATION: &str = "transport/src/driver/fragmentation.rs";
+const TICKETS: &str = "transport/src/tickets.rs";
+
+const TRANSPORT: &str = "synod-transport";
+/// Seeds have 64 clients at most.
+const STORM: (&str, &str) = (
+    "synod-simulator",
+    "a_thousand_clients_return_in_the_time_that_their_handshakes_take",
+);
 
 pub const BUGS: &[Bug] = &[
     Bug::blind(
@@ -205,23 +215,59 @@ pub const BUGS: &[Bug] = &[
             "",
         )],
     ),
-    Bug::seen(
+    Bug::tested(
         "clients give up on a replica that is busy with others",
         "when many return at once, it works for those that have given up, and goes on to",
-        LIVENESS,
+        STORM,
         &[edit(
             CLIENT_LINE,
             "received > 0 && «!std::mem::replace(&mut self.was_patient, true)»",
             "false",
         )],
     ),
-    Bug::seen(
+    Bug::tested(
         "a crowd hears nothing until it is its turn",
         "clients that wait for a replica cannot tell it from one that is gone, and begin again",
-        LIVENESS,
+        STORM,
         &[edit(
             CALLERS,
             "false if «self.callers.len() >= REFUSALS_IN_A_TURN» => Verdict::Prove,",
+            "false",
+        )],
+    ),
+    Bug::tested(
+        "tickets are spent on a closed port",
+        "a client has none left when its replica returns",
+        (TRANSPORT, "a_ticket_outlasts_the_absence_of_its_replica"),
+        &[edit(
+            DIALLING,
+            "if «self.persistence.is_doubtful()» {",
+            "false",
+        )],
+    ),
+    Bug::tested(
+        "a ticket outlasts its certificate",
+        "a resumed connection is trusted whatever the date",
+        (
+            TRANSPORT,
+            "a_ticket_does_not_outlast_the_certificate_of_the_client",
+        ),
+        &[edit(
+            TICKETS,
+            "|each| «now <= each.not_after»",
+            "each.not_after > 0",
+        )],
+    ),
+    Bug::tested(
+        "fragments whatever is lost",
+        "packets remain large on a path that loses one of their fragments in a hundred",
+        (
+            TRANSPORT,
+            "packets_are_small_while_the_path_loses_some_and_grow_again_afterwards",
+        ),
+        &[edit(
+            FRAGMENTATION,
+            "if «100 * lost > LOST_PERCENT_MAX * sent» {",
             "false",
         )],
     ),
