@@ -316,14 +316,16 @@ def greedy(runs):
 
 
 def bad_clients(runs):
-    """What others do to the leader all the time, while 256 clients send 2,000 commands a second. That leaves them a core."""
+    """What others do to the leader all the time, while 256 clients send 500 commands a second. With more, a virtual machine may stand
+    still by itself (docs/measure.md), which would hide what they do."""
     found = {action: [] for action in (None, "slow-clients", "connect-storm", "flood")}
     for _ in range(runs.arguments.repeat):
         for action, results in found.items():
-            fault = ["--fault", f"{action} leader at 100ms for 3800ms"] if action else []
-            results.append(runs.run(["--clients", 256, "--rate", 2000, *fault], seconds=4, warmup=1))
+            fault = ["--fault", f"{action} leader at 100ms for 7800ms"] if action else []
+            results.append(runs.run(["--clients", 256, "--rate", 500, *fault], seconds=8, warmup=1))
     calm = median(found.pop(None), p99)
-    return {f"{action}: p99 / undisturbed": at_most(1.5, median(results, p99) / calm) for action, results in found.items()}
+    figures = {f"{action}: p99 / undisturbed": at_most(1.5, median(results, p99) / calm) for action, results in found.items()}
+    return {"undisturbed p99, ms": {"value": round(calm / 1000, 3)}, **figures}
 
 
 def returns(runs):

@@ -1,5 +1,7 @@
 //! The stream of a connected client.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use quinn_proto::Connection;
 use synod_engine::ids::ClientId;
@@ -24,6 +26,8 @@ pub struct ClientStream {
     share: ClientShare,
     /// Its part of the windows of all clients.
     pub granted_bytes: usize,
+    /// When it was let in.
+    pub since: Instant,
 }
 
 /// Why a client is disconnected after reading from it.
@@ -40,6 +44,7 @@ impl ClientStream {
         identity: ClientIdentity,
         (out, input): (OutStream, InStream),
         granted_bytes: usize,
+        since: Instant,
     ) -> ClientStream {
         ClientStream {
             id,
@@ -48,6 +53,7 @@ impl ClientStream {
             input,
             share: ClientShare::new(id),
             granted_bytes,
+            since,
         }
     }
 

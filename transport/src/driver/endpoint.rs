@@ -15,6 +15,7 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::seams::Arrival;
 
 use super::caller_queue::CallerQueue;
+use super::churn::Churn;
 use super::clients::Clients;
 use super::connections::{Came, Connection, Connections, Stage};
 use super::end::End;
@@ -64,6 +65,7 @@ pub struct Endpoint {
     callers: VecDeque<Incoming>,
     /// Those that have proved their address and found no place.
     waiting: CallerQueue,
+    churn: Churn,
     /// What is sent before the output of the connections.
     responses: VecDeque<(Transmit, Vec<u8>)>,
     reassembly: Reassembly,
@@ -152,6 +154,7 @@ impl Endpoint {
             )),
             callers: VecDeque::new(),
             waiting: CallerQueue::default(),
+            churn: Churn::new(now),
             responses: VecDeque::new(),
             reassembly: Reassembly::default(),
             connections: Connections::new(quic),
@@ -279,7 +282,7 @@ impl Endpoint {
 
     /// Whether there is something for the next turn, which should begin at once.
     pub fn has_input(&self) -> bool {
-        let may_enter = self.waiting.may_enter && !self.waiting.is_empty();
+        let may_enter = self.next_entry().is_some_and(|at| at <= self.now);
         let has_callers = may_enter || !self.callers.is_empty();
         has_callers || !self.arrivals.is_empty() || self.connections.has_events()
     }
@@ -291,7 +294,11 @@ impl Endpoint {
 
     /// When the next turn is due, even if nothing arrives.
     pub fn deadline(&self) -> Option<Instant> {
-        let deadlines = [self.connections.deadline(), self.links.deadline(self.now)];
+        let deadlines = [
+            self.connections.deadline(),
+            self.links.deadline(self.now),
+            self.next_entry(),
+        ];
         deadlines.into_iter().flatten().min()
     }
 

@@ -6,6 +6,7 @@
 mod ancillary;
 mod batch;
 mod caller_queue;
+mod churn;
 mod client;
 mod clients;
 pub mod connections;

@@ -44,6 +44,31 @@ fn clients_that_come_and_go_delay_a_request_of_others_by_one_handshake() {
     assert!(beside < allowed, "{alone:?} alone, and {beside:?}");
 }
 
+/// Otherwise the replica would do little else.
+#[test]
+fn clients_that_keep_coming_get_a_part_of_the_time_and_only_as_long_as_they_do() {
+    const CLIENTS: usize = 100;
+    let second = Duration::from_secs(1);
+    let mut world = World::new(CLIENTS, Duration::from_micros(50));
+    world.until_connected(CLIENTS);
+    let mut handshakes_in = |time: Duration, is_restless: bool| {
+        let (until, before) = (world.now + time, world.counters.handshakes_begun.get());
+        world.run_until(|world| {
+            if is_restless {
+                (0..CLIENTS).for_each(|at| world.clients.call_again(at));
+            }
+            world.now >= until
+        });
+        world.counters.handshakes_begun.get() - before
+    };
+    handshakes_in(second / 4, true);
+    let spread = handshakes_in(second, true);
+    assert!((200..=251).contains(&spread), "{spread} in a second");
+    handshakes_in(3 * second, false);
+    let at_once = handshakes_in(second / 10, true);
+    assert!(at_once > 60, "{at_once} in a tenth of a second");
+}
+
 /// A connection that came late, so that the client has called again, may still be there for a moment.
 #[test]
 fn a_former_connection_takes_no_requests_from_the_one_that_is_used() {

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
 use quinn_proto::{ConnectionHandle, Incoming, ServerConfig};
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
@@ -53,9 +54,11 @@ impl Endpoint {
                 break;
             };
             let is_peer = self.limiter.is_peer_address(incoming.remote_address());
+            let is_held = self.churn.holds_until(self.now).is_some();
             let verdict = match incoming.remote_address_validated() {
                 _ if is_peer => self.decide(&incoming),
-                true if !self.waiting.is_empty() => Verdict::Ignore,
+                true if is_held || !self.waiting.is_empty() => Verdict::Ignore,
+                false if is_held => Verdict::Prove,
                 // It hears at once that somebody is here, and waits for its turn. Otherwise it would give up, and the replica
                 // would work for those that have given up.
                 false if self.callers.len() >= REFUSALS_IN_A_TURN => Verdict::Prove,
@@ -74,12 +77,23 @@ impl Endpoint {
             self.counters.handshakes_ignored.add(1);
             self.connections.quic.ignore(late);
         }
+        if self.churn.holds_until(self.now).is_some() {
+            // Not all of them have been asked whether they find a place.
+            self.waiting.may_enter = true;
+            return;
+        }
         let mut waiting = std::mem::take(&mut self.waiting);
         let next = waiting.next(|caller| self.decide(caller));
         self.waiting = waiting;
         if let Some((incoming, verdict)) = next {
             self.answer(incoming, verdict);
         }
+    }
+
+    /// When the next caller that waits may find a place, if one may.
+    pub(super) fn next_entry(&self) -> Option<Instant> {
+        let may_enter = self.waiting.may_enter && !self.waiting.is_empty();
+        may_enter.then(|| self.churn.holds_until(self.now).unwrap_or(self.now))
     }
 
     fn decide(&self, incoming: &Incoming) -> Verdict {
@@ -97,6 +111,7 @@ impl Endpoint {
         match verdict {
             Verdict::Accept(permit) => {
                 self.counters.handshakes_begun.add(1);
+                self.churn.note_handshake(self.now);
                 let (accepting, fragmentation) = self.accepting_from(address);
                 match self.connections.quic.accept(
                     incoming,

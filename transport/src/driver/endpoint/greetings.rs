@@ -178,7 +178,7 @@ impl Endpoint {
         if let Some(name) = identity.name() {
             self.arrivals.push_client_named(id, Owner::named(name));
         }
-        let client = ClientStream::new(id, identity, (out, input), granted_bytes);
+        let client = ClientStream::new(id, identity, (out, input), granted_bytes, self.now);
         connection.stage = Stage::Client(Box::new(client));
         connection.limit = None;
         Ok(())
