@@ -19,8 +19,8 @@ const TURN_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// When to try again after a socket had no room. It usually has within this time.
 const BLOCKED_WAIT: Duration = Duration::from_millis(1);
 /// Between two spare connections that this process begins. They are not urgent, and replicas have better things to do when
-/// hundreds of clients come back at once.
-const SPARE_EVERY: Duration = Duration::from_millis(20);
+/// hundreds of clients come back at once: fifty handshakes a second took a sixth of a core.
+const SPARE_EVERY: Duration = Duration::from_millis(100);
 
 /// Sockets and connections that clients may share. Their task ends when this is dropped and the replicas know.
 pub struct ClientNetwork {
