@@ -91,7 +91,7 @@ impl Cluster<'_> {
 
     /// Waits until every replica has prepared the files that its log will need.
     pub async fn wait_for_segments(&mut self, progress: &Progress) -> anyhow::Result<()> {
-        let Some(wanted) = self.plan.segments_at_start() else {
+        let Some(wanted) = self.plan.segments_awaited() else {
             return Ok(());
         };
         let deadline = Instant::now() + SEGMENTS_MAX;

@@ -26,10 +26,7 @@ const SEGMENTS_USUAL: u64 = 3;
 impl Plan {
     /// The files that the log needs in the whole run, or until it uses the first ones again, if those are more than usual.
     pub fn segments_at_start(&self) -> Option<usize> {
-        // Disks that can fail are small, and whoever chooses the size of the files wants to see them change.
-        let fails = |fault: &Fault| fault.freezes_disks() || fault.verb() == Some(Verb::FillDisk);
-        let is_chosen = self.tuning.segment_bytes.is_some();
-        if is_chosen || self.loses_power() || self.faults.iter().any(fails) {
+        if !self.prepares_files() {
             return None;
         }
         let seconds = u64::from(self.warmup_s) + u64::from(self.seconds);
@@ -42,6 +39,21 @@ impl Plan {
         // Two are always kept ready.
         let all = (segments + SEGMENTS_USUAL - 1) as usize;
         (segments > SEGMENTS_USUAL).then_some(all.min(SEGMENTS_MAX))
+    }
+
+    /// The files that each log has before the load begins. Even the usual ones delay commands by milliseconds while they are filled
+    /// with zeros. Only a run without a warm-up does not wait for those.
+    pub fn segments_awaited(&self) -> Option<usize> {
+        let awaits_usual = self.prepares_files() && self.warmup_s > 0;
+        let usual = awaits_usual.then_some(SEGMENTS_USUAL as usize);
+        self.segments_at_start().or(usual)
+    }
+
+    /// Disks that can fail are small, and whoever chooses the size of the files wants to see them change.
+    fn prepares_files(&self) -> bool {
+        let fails = |fault: &Fault| fault.freezes_disks() || fault.verb() == Some(Verb::FillDisk);
+        let is_chosen = self.tuning.segment_bytes.is_some();
+        !(is_chosen || self.loses_power() || self.faults.iter().any(fails))
     }
 
     fn log_bytes_per_s(&self) -> u64 {
@@ -67,7 +79,7 @@ mod tests {
     use super::*;
     use crate::experiment::{Experiment, RequestedFault};
 
-    fn ready(load: Load, change: impl FnOnce(&mut Experiment)) -> Option<usize> {
+    fn plan(load: Load, change: impl FnOnce(&mut Experiment)) -> Plan {
         let mut experiment = Experiment {
             load,
             seconds: 5,
@@ -75,8 +87,18 @@ mod tests {
             ..Experiment::default()
         };
         change(&mut experiment);
-        let plan = Plan::find(&experiment, &Progress::new()).expect("it can be run");
-        plan.segments_at_start()
+        Plan::find(&experiment, &Progress::new()).expect("it can be run")
+    }
+
+    fn ready(load: Load, change: impl FnOnce(&mut Experiment)) -> Option<usize> {
+        plan(load, change).segments_at_start()
+    }
+
+    #[test]
+    fn a_light_load_waits_for_the_usual_files_if_it_has_a_warm_up() {
+        let awaited =
+            |warmup_s| plan(Load::closed(1, 1), |it| it.warmup_s = warmup_s).segments_awaited();
+        assert_eq!((awaited(1), awaited(0)), (Some(3), None));
     }
 
     #[test]
