@@ -55,6 +55,18 @@ pub fn owes_nothing(peer: ReplicaId, election: &Election, now: Time, config: &Co
     present.any(|(replica, heartbeat)| replica == peer && heartbeat.unsynced_bytes == 0)
 }
 
+/// Whether `peer` says that it holds every slot up to `commit_index`. What it has fetched, it may never acknowledge.
+pub fn has_caught_up(
+    peer: ReplicaId,
+    election: &Election,
+    now: Time,
+    config: &Config,
+    commit_index: Slot,
+) -> bool {
+    let mut present = election.present(now, config);
+    present.any(|(replica, heartbeat)| replica == peer && heartbeat.commit_index >= commit_index)
+}
+
 /// Whether `peer` could soon lead instead of the leader of `ballot`, according to its last heartbeat.
 pub fn suits(
     peer: ReplicaId,

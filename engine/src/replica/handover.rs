@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use crate::ids::{ReplicaId, Time};
 use crate::message::{Confirmation, Message, TakeOver};
 use crate::output::Output;
-use crate::paxos::handover::{Handover, YIELD_AFTER_NS, owes_nothing, suits};
+use crate::paxos::handover::{Handover, YIELD_AFTER_NS, has_caught_up, owes_nothing, suits};
 use crate::wire::client::TransferRefusal;
 
 use super::{Replica, Role};
@@ -63,12 +63,14 @@ impl Replica {
     /// Asks the successor to take over as soon as everything is chosen and it holds all of it.
     pub(super) fn continue_handover(&mut self, now: Time, out: &mut Output) {
         let nothing_waits = self.batcher.bytes() == 0;
+        let commit_index = self.slots.commit_index();
+        let has_fetched = |to| has_caught_up(to, &self.election, now, &self.config, commit_index);
         if let Role::Leader(leader) = &mut self.role
             && let Some(Handover { to, is_asked, .. }) = leader.handover
             && !is_asked
             && nothing_waits
             && leader.in_flight_slots() == 0
-            && leader.acknowledged_by(to) >= self.slots.commit_index()
+            && (leader.acknowledged_by(to) >= commit_index || has_fetched(to))
         {
             let handover = leader.handover.as_mut().expect("it was just seen");
             handover.ask(now);

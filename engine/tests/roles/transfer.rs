@@ -74,6 +74,16 @@ fn the_successor_is_asked_once_everything_is_chosen_and_it_holds_all_of_it() {
 }
 
 #[test]
+fn a_successor_that_has_fetched_everything_is_asked_although_it_never_acknowledged() {
+    let (mut one, own) = One::established(config(3));
+    one.receive(2, following(own, 1));
+    one.receive(3, following(own, 1));
+    assert_eq!(one.replica.commit_index(), Slot(1));
+    let asked = one.step(Input::HandOver(ReplicaId(3)));
+    assert_eq!(asked, [to(&[3], take_over(own, 1))]);
+}
+
+#[test]
 fn what_was_taken_in_before_is_still_proposed() {
     let mut config = config(3);
     config.limits.window_slots_max = 1;

@@ -54,7 +54,7 @@ pub const BUGS: &[Bug] = &[
             ),
             edit(
                 SUCCESSION,
-                "&& «leader.acknowledged_by(to) >= self.slots.commit_index()»",
+                "&& «(leader.acknowledged_by(to) >= commit_index || has_fetched(to))»",
                 "true",
             ),
         ],
@@ -107,7 +107,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             SUCCESSION,
-            "&& «leader.acknowledged_by(to) >= self.slots.commit_index()»",
+            "&& «(leader.acknowledged_by(to) >= commit_index || has_fetched(to))»",
             "true",
         )],
     ),
