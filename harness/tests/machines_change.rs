@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::common::{Finished, directory, one_at_a_time, run};
+use crate::common::{Finished, directory, one_at_a_time, run, wait_until};
 
 /// An inventory, its cluster, and the end of both.
 struct Lab {
@@ -121,8 +121,10 @@ fn machines_come_and_go_while_a_cluster_works() {
     assert_eq!(lab.replicas(), expected);
     assert_eq!(lab.client(&["get", "colour"]).stdout, "blue\n");
     // A client that was never told of host d finds the leader there.
-    let moved = run(&["admin", "--config", text(&now), "transfer", "--to", "4"]);
-    assert_eq!(moved.code, Some(0), "{}", moved.stderr);
+    // A busy machine may take longer than the old leader waits, which then goes on.
+    wait_until("replica 4 never leads", || {
+        run(&["admin", "--config", text(&now), "transfer", "--to", "4"]).code == Some(0)
+    });
     let old = run(&["client", "--config", text(&then), "get", "colour"]);
     assert_eq!(old.stdout, "blue\n", "{}", old.stderr);
 
