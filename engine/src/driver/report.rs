@@ -86,6 +86,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     pub fn report_metrics(&self, report: &mut Report<'_>) {
         self.replica.report_metrics(report);
         self.report_limits(report);
+        let longest_persist_us = self.stages.longest_persist_ns() / 1_000;
+        report(metrics::LONGEST_PERSIST_US, longest_persist_us);
         let sessions = &self.state.sessions.counters;
         let admission = &self.admission.counters;
         report(metrics::APPLIED, self.state.applied().0);

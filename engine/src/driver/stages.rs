@@ -73,6 +73,10 @@ impl Stages {
         self.batch.arrive(now, proposed);
     }
 
+    pub fn longest_persist_ns(&self) -> u64 {
+        self.persist.longest_ns
+    }
+
     pub fn report(&self, report: &mut HistogramReport<'_>) {
         for (stage, metric) in PARTS {
             report(metric, &self.parts[stage as usize]);
@@ -90,6 +94,7 @@ struct Passage {
     under_way: VecDeque<(u64, Time)>,
     last: u64,
     times: Histogram,
+    longest_ns: u64,
 }
 
 impl Passage {
@@ -106,6 +111,7 @@ impl Passage {
         {
             self.under_way.pop_front();
             self.times.observe(now.since(at));
+            self.longest_ns = self.longest_ns.max(now.since(at));
         }
     }
 }
@@ -126,6 +132,7 @@ mod tests {
         assert_eq!((passage.times.count(), passage.times.sum_ns()), (1, 8_000));
         passage.arrive(Time(9_000), 9);
         assert_eq!((passage.times.count(), passage.times.sum_ns()), (2, 14_000));
+        assert_eq!(passage.longest_ns, 8_000);
     }
 
     #[test]

@@ -38,6 +38,8 @@ crate::define_metrics! {
     STAGE_APPLY_US: Histogram, Microseconds;
     /// The part of a turn that passed frames to the connections.
     STAGE_REPLY_US: Histogram, Microseconds;
+    /// The longest that records ever waited until they were durable.
+    LONGEST_PERSIST_US: Watermark, Microseconds;
 
     // Admission.
     /// Requests of which at least a part was admitted.

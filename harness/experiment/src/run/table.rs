@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_engine::metrics::{Metric, QUERIES_DEFERRED, QUERIES_EARLY};
+use synod_engine::metrics::{LONGEST_PERSIST_US, Metric, QUERIES_DEFERRED, QUERIES_EARLY};
 use synod_node::choices::Acknowledgement;
 use synod_node::metrics::LONGEST_TURN_US;
 use synod_node::turn_watch::longest_part;
@@ -328,6 +328,7 @@ fn check_rows(rows: &mut Rows, result: &RunResult) {
         rows.row("linearizable", &history.summary(result.acknowledged_total));
     }
     turn_row(rows, &result.replica_gauges);
+    persist_row(rows, &result.replica_gauges);
     let findings = result.verification.iter().flat_map(|check| &check.findings);
     for finding in findings {
         rows.row("finding", finding);
@@ -375,6 +376,16 @@ fn verification_rows(rows: &mut Rows, result: &RunResult, check: &Verification) 
                 ),
             );
         }
+    }
+}
+
+/// Tells a disk that stood still from a replica that did.
+fn persist_row(rows: &mut Rows, gauges: &BTreeMap<u8, BTreeMap<String, u64>>) {
+    let of_replicas = gauges.values();
+    let longest = of_replicas.filter_map(|gauges| gauges.get(LONGEST_PERSIST_US.name));
+    let times: Vec<String> = longest.map(|micros| time(*micros as f64)).collect();
+    if !times.is_empty() {
+        rows.row("longest persist", &times.join(", "));
     }
 }
 
