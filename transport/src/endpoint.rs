@@ -19,6 +19,7 @@ use crate::identity::Identity;
 use crate::path::MTU_MIN;
 use crate::paths::Discovery;
 use crate::socket::GsoSocket;
+use crate::ticket_stock::TicketStock;
 use crate::tls;
 use crate::version::{Role, Version};
 
@@ -130,7 +131,7 @@ pub fn client_config(
     let resumption = match role {
         // A replica has few peers, which prove who they are each time.
         Role::Peer => Resumption::disabled(),
-        Role::Client => Resumption::default(),
+        Role::Client => Resumption::store(Arc::new(TicketStock::default())),
     };
     let crypto = tls::client_config(identity, newest.protocols(role).collect(), resumption)?;
     let mut config = quinn::ClientConfig::new(Arc::new(crypto));

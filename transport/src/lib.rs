@@ -60,6 +60,7 @@ mod renewal;
 mod socket;
 mod socket_counters;
 mod terms;
+mod ticket_stock;
 mod tickets;
 mod tls;
 mod total;

@@ -29,6 +29,7 @@ struct Switches {
     slow_clients: AtomicU64,
     over_limit: AtomicU64,
     accepted: AtomicU64,
+    resumed: AtomicU64,
     gone: AtomicU64,
 }
 
@@ -101,6 +102,7 @@ impl Echo {
                 &self.switches.over_limit,
                 metrics::GATEWAY_OVER_LIMIT_CLIENTS,
             ),
+            (&self.switches.resumed, metrics::HANDSHAKES_RESUMED),
             (&self.switches.accepted, metrics::GATEWAY_ACCEPTED),
         ] {
             cell.store(counter(&self.network, name), Ordering::Relaxed);

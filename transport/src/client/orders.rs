@@ -13,10 +13,12 @@ use super::shared::Shared;
 use super::siblings::Siblings;
 use crate::clock::Clock;
 use crate::handshake::{HandshakeError, Local};
+use crate::ticket_stock::TICKETS_MAX;
 
 /// Handshakes that a process has under way with one replica: twice the places that a replica has for one network, so that none of those is idle.
 /// If thousands began at once, their process would do nothing but begin them, give them up, and begin them again.
 pub const HANDSHAKES_MAX: usize = 64;
+const _: () = assert!(2 * HANDSHAKES_MAX <= TICKETS_MAX);
 
 /// Everything that was ordered since the last turn of the driving task.
 #[derive(Default)]

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_engine::ids::ReplicaId;
+use tokio::task::JoinSet;
 
 use super::{Echo, Switches, connect, leader, status};
 use crate::common::{Cluster, guard, until};
@@ -43,4 +44,25 @@ async fn clients_go_to_the_leader_and_do_not_greet_everybody() {
     // A status is requested from anybody.
     let answer = guard("a status", beside[3].status(ReplicaId(1))).await;
     assert_eq!(answer.expect("an answer"), status());
+}
+
+/// Each handshake brings one ticket more than it takes, so those that came one by one leave enough for as many at once.
+#[tokio::test]
+async fn a_crowd_of_connections_has_a_ticket_for_each() {
+    const CROWD: u64 = 30;
+    let cluster = Cluster::new(1);
+    let echo = Echo::spawn(cluster.start(1), leader(1, 1));
+    let first = connect(&cluster, 1).await;
+    let mut clients = Vec::new();
+    for _ in 0..2 * CROWD {
+        clients.push(guard("another one", first.connect_beside()).await);
+    }
+    let resumed = || echo.resumed.load(Ordering::Relaxed);
+    let accepted = || echo.accepted.load(Ordering::Relaxed);
+    until("they are counted", || accepted() > 2 * CROWD).await;
+    let before = resumed();
+    let crowd: JoinSet<_> = (0..CROWD).map(|_| first.connect_beside()).collect();
+    clients.extend(guard("all at once", crowd.join_all()).await);
+    assert!(clients.iter().all(Result::is_ok));
+    until("some had no ticket", || resumed() >= before + CROWD).await;
 }
