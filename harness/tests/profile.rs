@@ -148,3 +148,17 @@ fn a_missing_tool_is_named_with_its_remedy() {
         assert!(said.contains(remedy), "{said}");
     }
 }
+
+#[test]
+#[ignore = "needs perf, and leave to record; see CONTRIBUTING.md"]
+fn reads_are_profiled_like_writes() {
+    let _turn = one_at_a_time();
+    let folder = directory();
+    let out = folder.path().to_str().expect("UTF-8");
+    let reads = ["profile", "--state-machine", "kv", "--reads", "1"];
+    let rest = ["--seconds", "2", "--warmup", "1", "--out", out, "--json"];
+    let finished = run(&[&reads[..], &rest].concat());
+    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    let leader = &finished.json()["processes"][0];
+    assert!(leader["cpu_us_per_command"].as_f64() > Some(0.0));
+}

@@ -50,7 +50,7 @@ impl Watched {
         Ok(leader_of(&statuses))
     }
 
-    /// Commands that `replica` has applied since it started.
+    /// Commands that `replica` has applied since it started, and queries that it has answered.
     pub async fn applied(&self, replica: ReplicaId) -> anyhow::Result<u64> {
         applied(&self.readings(replica).await?)
     }
@@ -69,8 +69,9 @@ impl Watched {
     }
 }
 
-/// Commands that the replica had applied when it reported this.
+/// Commands that the replica had applied when it reported this. A query counts like a command, as it does in throughput.
 pub fn applied(readings: &Readings) -> anyhow::Result<u64> {
     let applied = readings.get(metrics::APPLIED_COMMANDS);
-    applied.context("the replica does not tell how many commands it applied")
+    let applied = applied.context("the replica does not tell how many commands it applied")?;
+    Ok(applied + readings.get(metrics::QUERIES_ANSWERED).unwrap_or(0))
 }
