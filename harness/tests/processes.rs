@@ -67,7 +67,13 @@ fn start(experiment: &Experiment<'_>, out: &Path) -> Child {
 
 /// Starts an experiment that nobody listens to: whatever it prints fails, as on a terminal that was closed.
 fn begin(experiment: &Experiment<'_>, out: &Path) -> Child {
-    let mut child = synod()
+    let mut command = synod();
+    if synod_process::interrupt::ignores_hangup() {
+        // The tests run under `nohup`, which the experiment must not inherit.
+        command = std::process::Command::new("env");
+        command.args(["--default-signal=HUP", env!("CARGO_BIN_EXE_synod")]);
+    }
+    let mut child = command
         .args(experiment.arguments)
         .args(["--name", "test", "--out"])
         .arg(out)

@@ -110,8 +110,8 @@ fn start() -> anyhow::Result<Heard> {
     Ok(heard)
 }
 
-/// `SigIgn` has a bit for each ignored signal; the lowest one is SIGHUP's.
-fn ignores_hangup() -> bool {
+/// Whether this process runs under `nohup`. `SigIgn` has a bit for each ignored signal; the lowest one is SIGHUP's.
+pub fn ignores_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     mask(&status, "SigIgn").is_some_and(|ignored| ignored & 1 == 1)
 }
