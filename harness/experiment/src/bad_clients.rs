@@ -17,6 +17,8 @@ use tokio::time::{MissedTickBehavior, interval};
 /// So many connect at the same moment, at such intervals. Each leaves as soon as it is in.
 const STORM_CLIENTS: usize = 100;
 const STORM_EVERY: Duration = Duration::from_millis(500);
+/// Before each call.
+const PAUSE: Duration = Duration::from_micros(20);
 /// So many ask for the status at such intervals. Its answer has some kilobytes.
 const SLOW_CLIENTS: usize = 8;
 const ASK_EVERY: Duration = Duration::from_millis(10);
@@ -119,6 +121,9 @@ async fn one(misbehaviour: Misbehaviour, to: &Callee, tally: &mut Tally) {
     let question = ClientMessage::Status.encode();
     loop {
         calls.tick().await;
+        // These clients stand for other machines. If all of them began without a pause, they would keep a core from the replicas
+        // and from the kernel's work for the disk, and that is what would be measured.
+        std::thread::sleep(PAUSE);
         tally.calls += 1;
         let connecting = RawClient::connect(&to.identity, to.cluster, to.address, to.replica);
         let Ok(mut client) = connecting.await else {
