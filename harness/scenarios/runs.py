@@ -1,6 +1,9 @@
 """Runs of `synod` for targets.py, and the figures of their results."""
 
+import concurrent.futures
+import contextlib
 import json
+import pathlib
 import statistics
 import subprocess
 import sys
@@ -20,9 +23,9 @@ class Runs:
         # What every command is started by, if by anything.
         self.prefix = []
 
-    def call(self, command, seconds):
+    def call(self, command, seconds, folder="data"):
         """What a command of synod prints as JSON."""
-        data = self.arguments.data or self.arguments.out / "data"
+        data = pathlib.Path(self.arguments.data or self.arguments.out) / folder
         command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
         command = [*self.prefix, self.arguments.synod, *map(str, command)]
         print("  ", " ".join(command[1:]), file=sys.stderr, flush=True)
@@ -42,6 +45,16 @@ class Runs:
         # A run that is confined to one core names another machine than the rest of its table.
         self.last = self.last if self.prefix else result
         return result
+
+    @contextlib.contextmanager
+    def beside(self, flags, seconds):
+        """Another run, which is not measured, for as long as the block takes."""
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            other = pool.submit(self.call, ["run", *flags], seconds, "data-beside")
+            yield
+            if other.done():
+                self.failures.append(f"the run beside it was too short: {seconds} s")
+            other.result()
 
     def several(self, flags, subjects=(SYNOD,), **times):
         """A list of results for each subject. They take turns, and each round begins with another one."""

@@ -317,15 +317,38 @@ def greedy(runs):
 
 def bad_clients(runs):
     """What others do to the leader all the time, while 256 clients send 500 commands a second. With more, a virtual machine may stand
-    still by itself (docs/measure.md), which would hide what they do."""
-    found = {action: [] for action in (None, "slow-clients", "connect-storm", "flood")}
+    still by itself (docs/measure.md), which would hide what they do. The bad clients need the same cores, so as a control they also
+    do it to the replica of another cluster."""
+    load, times = ["--clients", 256, "--rate", 500], {"seconds": 5, "warmup": 1}
+    found = {action: ([], []) for action in ("slow-clients", "connect-storm", "flood")}
+    undisturbed = []
     for _ in range(runs.arguments.repeat):
-        for action, results in found.items():
-            fault = ["--fault", f"{action} leader at 100ms for 7800ms"] if action else []
-            results.append(runs.run(["--clients", 256, "--rate", 500, *fault], seconds=8, warmup=1))
-    calm = median(found.pop(None), p99)
-    figures = {f"{action}: p99 / undisturbed": at_most(1.5, median(results, p99) / calm) for action, results in found.items()}
-    return {"undisturbed p99, ms": {"value": round(calm / 1000, 3)}, **figures}
+        undisturbed.append(runs.run(load, **times))
+        for action, (here, elsewhere) in found.items():
+            here.append(runs.run([*load, "--fault", f"{action} leader at 100ms for 4800ms"], **times))
+            with runs.beside(["--replicas", 1, "--rate", 10, "--warmup", 0, "--fault", f"{action} leader at 100ms for 9800ms"], 10):
+                elsewhere.append(runs.run(load, **times))
+    calm = median(undisturbed, p99)
+    figures = {"undisturbed p99, ms": {"value": round(calm / 1000, 3)}}
+    for action, (here, elsewhere) in found.items():
+        figures[f"{action}: p99 / undisturbed"] = at_most(1.5, median(here, p99) / calm)
+        figures[f"{action}: if it is aimed elsewhere"] = {"value": round(median(elsewhere, p99) / calm, 3)}
+    return figures
+
+
+def held(runs):
+    """Ten thousand connections for ten minutes, in which replicas are killed. While they return, the rate is not held."""
+    before = len(runs.failures)
+    victims = {90: "follower", 210: "leader", 330: "follower", 450: "leader"}
+    faults = [word for second, who in victims.items() for word in ("--fault", f"kill {who} at {second}s for 1s")]
+    result = runs.run(["--clients", 10_000, "--connections", 10_000, "--rate", 1000, *faults], seconds=600)
+    runs.failures[before:] = [problem for problem in runs.failures[before:] if "rate was not held" not in problem]
+    largest = [max(replica["memory_bytes"] for replica in minute["replicas"]) / 2**20 for minute in result["minutes"]]
+    return {
+        "lost, repeated or reordered": at_most(0, result["lost"] + result["duplicated"] + result["disordered"]),
+        "largest replica, first half, MiB": {"value": round(max(largest[:5]))},
+        "largest replica, second half, MiB": {"value": round(max(largest[5:]))},
+    }
 
 
 def returns(runs):
@@ -373,7 +396,8 @@ ROWS = [
     ("idle", "loopback, 10,000 idle connections", 2, idle),
     ("probes", "loopback, probes of the packet size", 1, probes),
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
-    ("bad-clients", "loopback, clients that misbehave", 3, bad_clients),
+    ("bad-clients", "loopback, clients that misbehave", 5, bad_clients),
+    ("held", "loopback, 10,000 connections for ten minutes", 11, held),
     ("returns", "loopback, hundreds of clients come back at once", 6, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
