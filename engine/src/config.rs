@@ -52,6 +52,9 @@ pub struct Timers {
     /// The minimum interval between slots while others are in flight. With a commit latency of `l`, up to `l / pace`
     /// slots are in flight: the minimum of two on a LAN, the whole window on a WAN.
     pub slot_pace_ns: u64,
+    /// While values keep coming, followers that no quorum needs get them only this often; see [`crate::paxos::thrift`]. Zero:
+    /// every follower gets every value at once.
+    pub thrift_ns: u64,
     /// Whether and how long a leader answers queries without asking the others.
     pub lease: LeaseTerms,
 }
@@ -415,6 +418,7 @@ impl Default for Timers {
             retransmit_ns: 200 * MS,
             disk_stall_ns: 2_000 * MS,
             slot_pace_ns: MS / 4,
+            thrift_ns: 0,
             lease: LeaseTerms::default(),
         }
     }

@@ -22,4 +22,5 @@ pub mod repair;
 pub mod retention;
 pub mod slots;
 pub mod tenure;
+pub mod thrift;
 pub mod validation;

@@ -289,7 +289,8 @@ impl Replica {
         match &self.role {
             Role::Follower => or(self.catch_up_deadline()),
             Role::Candidate(candidate) => or(Some(candidate.deadline(timers))),
-            Role::Leader(_) => {
+            Role::Leader(leader) => {
+                or(leader.release_at());
                 or(self.persist.stall_at(timers.disk_stall_ns));
                 or(self.leases.others_until());
             }
@@ -400,7 +401,7 @@ impl Replica {
             Message::Confirm(confirmation) => self.on_confirm(now, from, confirmation, out),
             Message::Confirmed(confirmed) => self.on_confirmed(from, confirmed, out),
             Message::TakeOver(take_over) => self.on_take_over(now, take_over, out),
-            Message::ReadQuestion(question) => self.on_read_question(from, question),
+            Message::ReadQuestion(question) => self.on_read_question(now, from, question),
             Message::ReadIndex(read_index) => self.on_read_index(now, read_index, out),
             Message::AskHeld(ballot) => self.on_ask_held(from, ballot, out),
             Message::Held(held) => self.on_held(from, held),

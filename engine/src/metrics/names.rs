@@ -103,6 +103,8 @@ crate::define_metrics! {
     NO_OPS: Counter, Slots;
     /// Accept messages that the leader sent again because there was no answer.
     ACCEPTS_RESENT: Counter, Messages;
+    /// Times that withheld values were sent on their own, because one was overdue or no other one followed.
+    THRIFT_TIMEOUTS: Counter, Times;
 
     // Elections.
     /// Elections in which this replica was a candidate.

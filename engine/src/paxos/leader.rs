@@ -10,6 +10,7 @@ use crate::paxos::confirmations::Confirmations;
 use crate::paxos::handover::{Handover, YIELD_AFTER_NS};
 use crate::paxos::held::HeldByAll;
 use crate::paxos::slots::Slots;
+use crate::paxos::thrift::Thrift;
 use crate::quorum::Tally;
 
 /// Slots that may be in flight however short the path is: one is written to disk while the next one travels.
@@ -41,6 +42,7 @@ pub struct Leader {
     peers: Vec<Peer>,
     /// From proposal to choice.
     flow: Flow,
+    thrift: Option<Thrift>,
     /// When something was last chosen, or when this leadership began.
     progress_at: Time,
     pub confirmations: Confirmations,
@@ -107,6 +109,7 @@ impl Leader {
             in_flight_bytes: 0,
             peers: peers.iter().map(Peer::new).collect(),
             flow: Flow::default(),
+            thrift: Thrift::new(&config.timers, now),
             progress_at: now,
             confirmations: Confirmations::default(),
             held: HeldByAll::default(),
@@ -215,7 +218,8 @@ impl Leader {
         self.flow.note_full(now);
     }
 
-    /// Records a proposal and returns the peers that get it now. The others have fallen behind and get it later.
+    /// Records a proposal and returns the peers that get it now. The others get it later: they have fallen behind, or are
+    /// not needed for a quorum.
     pub fn propose(&mut self, now: Time, bytes: usize, config: &Config) -> (Slot, ReplicaSet) {
         let slot = self.next;
         self.next = slot.next();
@@ -225,8 +229,14 @@ impl Leader {
             proposed_at: now,
         });
         self.in_flight_bytes += bytes;
+        if let Some(thrift) = &mut self.thrift {
+            thrift.on_proposed(now, slot, bytes);
+        }
         let mut to = ReplicaSet::EMPTY;
         for peer in &mut self.peers {
+            if peer.is_withheld(self.thrift.as_ref()) {
+                continue;
+            }
             if peer.is_full(config) {
                 peer.flow.note_full(now);
             }
@@ -280,7 +290,28 @@ impl Leader {
             self.flow.delivered(now, front.bytes, latency_ns);
             took_ns = (front.slot > self.barrier).then_some(latency_ns);
         }
+        if let (Some(thrift), Some(took_ns)) = (&mut self.thrift, took_ns) {
+            let peers = self.peers.iter().map(|peer| peer.replica);
+            let voters = peers.filter(|peer| self.tally.through(*peer) >= commit_index);
+            let voters: ReplicaSet = voters.collect();
+            let are_some = voters.len() < self.peers.len();
+            thrift.on_chosen(now, took_ns, are_some.then_some(voters));
+        }
         took_ns
+    }
+
+    /// When values have to be released that are withheld from some peers, if any are.
+    pub fn release_at(&self) -> Option<Time> {
+        let open = self.in_flight.iter();
+        let thrift = self.thrift.as_ref()?;
+        thrift.deadline(open.map(|open| (open.slot, open.proposed_at)))
+    }
+
+    /// Every peer may be sent everything that has been proposed.
+    pub fn release(&mut self, now: Time) {
+        if let Some(thrift) = &mut self.thrift {
+            thrift.release(now);
+        }
     }
 
     /// Starts to stream to a peer that holds every slot below `next`, either as chosen or received at this ballot.
@@ -349,6 +380,9 @@ impl Leader {
             if !peer.streaming || peer.next >= self.next || !peer.has_room(config) {
                 continue;
             }
+            if peer.is_withheld(self.thrift.as_ref()) {
+                continue;
+            }
             if peer.next < slots.base() {
                 // The values have left memory while the peer was behind, so it has to fetch them.
                 peer.streaming = false;
@@ -402,6 +436,11 @@ impl Peer {
             && (self.unacknowledged.len() as u64) < config.limits.window_slots_max
     }
 
+    /// Whether its next slot has to wait, so that it gets several at once.
+    fn is_withheld(&self, thrift: Option<&Thrift>) -> bool {
+        thrift.is_some_and(|thrift| !thrift.allows(self.replica, self.next))
+    }
+
     fn is_full(&self, config: &Config) -> bool {
         let bytes_max = config.limits.peer_bytes_max;
         !self.flow.has_room(self.unacknowledged_bytes, bytes_max)
@@ -452,49 +491,4 @@ impl Peer {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const BYTES: usize = 256 << 10;
-
-    #[test]
-    fn trap_30_a_slow_peer_is_sent_a_bounded_number_of_bytes() {
-        let config = Config::new(ReplicaId(1), 3, 1);
-        let mut leader = Leader::new(Ballot::ZERO, &config, Time(0), Slot(1), Slot(1));
-        for peer in [2, 3] {
-            leader.stream_from(Time(0), ReplicaId(peer), Slot(1));
-        }
-        let mut sent_to_slow = 0;
-        for _ in 0..1_000 {
-            let (slot, to) = leader.propose(Time(0), BYTES, &config);
-            sent_to_slow += if to.contains(ReplicaId(3)) { BYTES } else { 0 };
-            for replica in [1, 2] {
-                leader.on_accepted(Time(0), ReplicaId(replica), slot, &config);
-            }
-            assert!(to.contains(ReplicaId(2)), "the fast peer is served at once");
-            leader.on_chosen(Time(0), slot);
-        }
-        assert!(sent_to_slow <= config.limits.peer_bytes_max + BYTES);
-    }
-
-    #[test]
-    fn trap_26_the_window_is_small_on_a_short_path_and_follows_a_long_one() {
-        let config = Config::new(ReplicaId(1), 3, 1);
-        let in_flight_at = |latency_ns: u64| {
-            let mut leader = Leader::new(Ballot::ZERO, &config, Time(0), Slot(1), Slot(1));
-            let (slot, _) = leader.propose(Time(0), 10, &config);
-            leader.on_accepted(Time(latency_ns), ReplicaId(1), slot, &config);
-            leader.on_accepted(Time(latency_ns), ReplicaId(2), slot, &config);
-            leader.on_chosen(Time(latency_ns), slot);
-            let mut in_flight = 0;
-            while leader.has_room(&config) && in_flight < 1_000 {
-                leader.propose(Time(latency_ns), 10, &config);
-                in_flight += 1;
-            }
-            in_flight
-        };
-        assert_eq!(in_flight_at(300_000), 2);
-        assert_eq!(in_flight_at(10_000_000), 40);
-        assert_eq!(in_flight_at(1_000_000_000), config.limits.window_slots_max);
-    }
-}
+mod tests;

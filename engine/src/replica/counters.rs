@@ -25,6 +25,7 @@ pub(super) struct Counters {
     pub(super) proposals: u64,
     pub(super) no_ops: u64,
     pub(super) accepts_resent: u64,
+    pub(super) thrift_timeouts: u64,
     /// Questions whether this leader still leads, without repetitions.
     pub(super) confirmations_asked: u64,
     /// Questions up to where this replica has to apply, without repetitions.
@@ -64,19 +65,7 @@ impl Replica {
     pub fn report_metrics(&self, report: &mut Report<'_>) {
         let acceptor = &self.acceptor.counters;
         let own = &self.counters;
-        report(metrics::LEADING, u64::from(self.serves()));
-        report(
-            metrics::LEADER,
-            self.leadership
-                .leader
-                .map_or(0, |replica| u64::from(replica.0)),
-        );
-        report(metrics::BALLOT_ROUND, self.acceptor.promised().round);
-        report(metrics::COMMIT_INDEX, self.slots.commit_index().0);
-        report(metrics::TRIM_FLOOR, self.acceptor.trim_floor().0);
-        report(metrics::LSN_APPENDED, self.persist.appended().0);
-        report(metrics::LSN_DURABLE, self.persist.durable().0);
-        report(metrics::INTAKE_BYTES, self.batcher.bytes() as u64);
+        self.report_place(report);
         report(metrics::REQUESTS_DEFERRED, own.requests_deferred);
         report(metrics::WINDOW_SLOTS, self.in_flight_slots());
         report(metrics::ELECTIONS, own.elections);
@@ -92,6 +81,7 @@ impl Replica {
         report(metrics::PROPOSALS, own.proposals);
         report(metrics::NO_OPS, own.no_ops);
         report(metrics::ACCEPTS_RESENT, own.accepts_resent);
+        report(metrics::THRIFT_TIMEOUTS, own.thrift_timeouts);
         report(metrics::CONFIRMATIONS, own.confirmations_asked);
         report(metrics::READ_INDEXES, own.read_indexes_asked);
         report(metrics::LEASES_AWAITED, own.leases_awaited);
@@ -130,5 +120,22 @@ impl Replica {
         );
         self.violations.report_metrics(report);
         self.report_snapshots(report);
+    }
+
+    /// Who leads, and how far this replica is.
+    fn report_place(&self, report: &mut Report<'_>) {
+        report(metrics::LEADING, u64::from(self.serves()));
+        report(
+            metrics::LEADER,
+            self.leadership
+                .leader
+                .map_or(0, |replica| u64::from(replica.0)),
+        );
+        report(metrics::BALLOT_ROUND, self.acceptor.promised().round);
+        report(metrics::COMMIT_INDEX, self.slots.commit_index().0);
+        report(metrics::TRIM_FLOOR, self.acceptor.trim_floor().0);
+        report(metrics::LSN_APPENDED, self.persist.appended().0);
+        report(metrics::LSN_DURABLE, self.persist.durable().0);
+        report(metrics::INTAKE_BYTES, self.batcher.bytes() as u64);
     }
 }

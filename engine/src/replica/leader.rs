@@ -234,11 +234,19 @@ impl Replica {
         }
     }
 
-    /// Sends lagging peers the values they lack, as far as each one's window allows.
+    /// Sends peers the values they lack, because they lag or because these were withheld, as far as each one's window allows.
     pub(super) fn serve_lagging(&mut self, now: Time, out: &mut Output) {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
+        // Those who wait until every replica holds their commands, or for a successor, would wait for what is withheld.
+        let needs_all =
+            leader.held.is_wanted(self.slots.commit_index()) || leader.handover.is_some();
+        let is_due = leader.release_at().is_some_and(|at| at <= now);
+        self.counters.thrift_timeouts += u64::from(is_due);
+        if needs_all || is_due {
+            leader.release(now);
+        }
         while let Some((to, slot)) = leader.next_for(&self.config, &self.slots) {
             let entry = self
                 .slots

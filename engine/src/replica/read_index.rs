@@ -59,11 +59,13 @@ impl Replica {
     }
 
     /// Who does not lead says nothing: the question is repeated, and goes to the next leader by then.
-    pub(super) fn on_read_question(&mut self, from: ReplicaId, question: ReadQuestion) {
+    pub(super) fn on_read_question(&mut self, now: Time, from: ReplicaId, question: ReadQuestion) {
         let commit_index = self.slots.commit_index();
         if let Role::Leader(leader) = &mut self.role
             && leader.established(commit_index)
         {
+            // It cannot answer before it has what is chosen.
+            leader.release(now);
             let read = PendingRead {
                 from,
                 question,

@@ -36,6 +36,7 @@ mod retention;
 mod sessions;
 mod slots;
 mod snapshot_sources;
+mod thrift;
 mod transfer;
 mod validation;
 mod voters;

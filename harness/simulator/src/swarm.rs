@@ -4,6 +4,7 @@
 mod datagrams;
 mod queries;
 mod replication;
+mod thrift;
 
 use synod_engine::config::{Config, Limits, Timers};
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet};
@@ -218,6 +219,7 @@ impl Plan {
         plan.draw_datagrams(seed, bounds.faults);
         plan.draw_quotas(seed);
         plan.draw_replication(seed);
+        plan.draw_thrift(seed);
         plan.draw_queries(seed, bounds.faults);
         let preference = &mut Random::new(seed, PREFERENCE_STREAM);
         if plan.faults.contains(Fault::Transfer) && preference.permille(PREFERENCE_SEEDS) {
@@ -280,8 +282,7 @@ impl Plan {
             election_jitter_ns: scaled(timers.election_jitter_ns),
             retransmit_ns: scaled(timers.retransmit_ns),
             disk_stall_ns: scaled(timers.disk_stall_ns),
-            slot_pace_ns: timers.slot_pace_ns,
-            lease: timers.lease,
+            ..timers
         };
         let flexible = random.permille(100);
         let prepare = self.replicas - random.below(u64::from(self.replicas).div_ceil(2)) as u8;

@@ -1,0 +1,17 @@
+//! Seeds in which leaders withhold values from the followers that no quorum needs.
+
+use crate::random::Random;
+
+use super::{FIRST_QUERY_SEED, MS, Plan};
+
+const THRIFT_STREAM: u64 = 65;
+
+impl Plan {
+    /// The longer interval lets it happen on slower links and disks as well.
+    pub(super) fn draw_thrift(&mut self, seed: u64) {
+        if seed >= FIRST_QUERY_SEED {
+            let random = &mut Random::new(seed, THRIFT_STREAM);
+            self.timers.thrift_ns = random.one_of(&[0, 4 * MS, 40 * MS]);
+        }
+    }
+}
