@@ -243,6 +243,18 @@ def without_quic(runs):
     return figures
 
 
+def thrift(runs):
+    """What it gains to send values at once only to a quorum: each figure is divided by that with --no-thrift."""
+    figures = {}
+    loads = {f"{count:,} outstanding": ["--outstanding", count] for count in (1, 64, 1024)}
+    for name, load in {**loads, "5 replicas": ["--replicas", 5], "3-az": ["--network", "3-az", "--rate", 2000]}.items():
+        pairs = [[runs.run([*load, *off], seconds=2, warmup=1) for off in ([], ["--no-thrift"])] for _ in range(runs.arguments.repeat)]
+        for figure in (throughput, p50, p99, cpu):
+            ratios = sorted(round(figure(on) / figure(off), 2) for on, off in pairs)
+            figures[f"{name}: {figure.__name__}"] = {"value": statistics.median(ratios), "range": [ratios[0], ratios[-1]]}
+    return figures
+
+
 def own_connections(clients, outstanding):
     return ["--clients", clients, "--connections", clients, "--outstanding", outstanding]
 
@@ -378,6 +390,7 @@ ROWS = [
     ("loopback-1024", "loopback, 128 B, 1,024 outstanding", 2, loopback(1024, 1.35, 0.75)),
     ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 2, loopback(16384, 1.25, 0.5)),
     ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
+    ("thrift", "with thrift, divided by without", 5, thrift),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
     ("slots", "loopback, what a slot costs", 3, slots),

@@ -97,6 +97,8 @@ pub struct Tuning {
     pub driver: Option<DriverChoice>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fragments: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub thrift_us: Option<u64>,
 }
 
 impl Tuning {

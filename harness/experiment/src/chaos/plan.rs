@@ -51,6 +51,7 @@ impl ChaosPlan {
                 idle_spin_us: Some(0),
                 driver: None,
                 fragments: None,
+                thrift_us: None,
             },
             // Each client has one operation at a time.
             load: Load::closed(arguments.clients, arguments.clients),

@@ -7,7 +7,7 @@ use synod_network::host::Host;
 use synod_node::choices::Acknowledgement;
 use synod_node::client_file::addressed;
 use synod_node::replica_file::{
-    LimitsTable, MetricsTable, ReplicaFile, StorageTable, TransportTable,
+    LimitsTable, MetricsTable, ReplicaFile, StorageTable, TimersTable, TransportTable,
 };
 use synod_process::{output, toml_file};
 use synod_records::load_file::{ClusterTarget, LoadFile, Target};
@@ -77,7 +77,10 @@ impl Plan {
             founders: None,
             peers: addressed(&table),
             certificates: layout.certificates(&format!("replica-{}", id.0)),
-            timers: self.timers(),
+            timers: TimersTable {
+                thrift_us: self.tuning.thrift_us,
+                ..self.timers()
+            },
             limits: LimitsTable {
                 snapshot_distance_bytes: self.snapshot_distance_bytes,
                 cache_bytes_max: self.tuning.cache_bytes_max,

@@ -106,6 +106,9 @@ pub struct RunArguments {
     /// Keep all packets as small as the network carries, instead of sending large ones in fragments under load
     #[arg(long)]
     pub no_fragments: bool,
+    /// Send each slot to every follower at once, instead of several together to those that no quorum needs
+    #[arg(long)]
+    pub no_thrift: bool,
     /// Largest UDP payload that path discovery may reach [default: what the interfaces to the replicas carry, which is
     /// 65000 on a loopback interface of 65536 bytes, 8972 with jumbo frames and 1472 without]
     #[arg(long, value_name = "BYTES", value_parser = count::<u16>(1_200..=65_535))]
@@ -176,6 +179,7 @@ impl RunArguments {
             tuning: Tuning {
                 driver: self.driver,
                 fragments: self.no_fragments.then_some(false),
+                thrift_us: self.no_thrift.then_some(0),
                 ..Tuning::default()
             },
             snapshot_distance_bytes: self.snapshot_distance,
