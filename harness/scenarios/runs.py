@@ -7,6 +7,7 @@ import pathlib
 import statistics
 import subprocess
 import sys
+import time
 
 SYNOD = ("synod", "quic")
 # A run that takes so much longer than its load has failed.
@@ -50,7 +51,7 @@ class Runs:
     def beside(self, flags, seconds):
         """Another run, which is not measured, for as long as the block takes."""
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            other = pool.submit(self.call, ["run", *flags], seconds, "data-beside")
+            other = pool.submit(self.call, ["run", *flags, "--name", f"beside-{time.time_ns()}"], seconds, "data-beside")
             yield
             if other.done():
                 self.failures.append(f"the run beside it was too short: {seconds} s")
