@@ -40,6 +40,19 @@ fn leadership_moves_on_request_and_a_slip_is_one_line() {
 }
 
 #[test]
+fn a_replica_that_came_after_the_last_command_takes_over() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 3);
+    let _early = [1, 2].map(|id| files.start(id, true));
+    assert_eq!(files.client(&["put", "colour", "blue"]).code, Some(0));
+    let _late = files.start(3, true);
+    wait_until("it never leads", || {
+        files.admin(&["transfer", "--to", "3"]).code == Some(0)
+    });
+    assert_eq!(files.client(&["get", "colour"]).stdout, "blue\n");
+}
+
+#[test]
 fn a_leader_hands_over_before_it_ends_and_not_to_a_replica_that_is_gone() {
     let directory = directory();
     let files = Files::make(directory.path(), 3);

@@ -137,7 +137,11 @@ impl Replica {
             commit_index,
             lease_void_through: number,
         } = take_over;
-        let follows = matches!(self.role, Role::Follower) && self.acceptor.promised() == ballot;
+        // A replica that has fetched everything may have had no Accept, and so have promised the leader nothing.
+        let promised = self.acceptor.promised();
+        let is_heard = self.election.live_leader(now, &self.config) == Some(ballot);
+        let is_current = promised == ballot || (promised < ballot && is_heard);
+        let follows = matches!(self.role, Role::Follower) && is_current;
         if !follows || !self.may_promise() {
             return;
         }

@@ -142,6 +142,18 @@ fn a_follower_that_is_asked_stands_at_once_although_it_hears_its_leader() {
 }
 
 #[test]
+fn a_follower_stands_although_it_has_promised_its_leader_nothing() {
+    let mut one = One::new(config(3));
+    let leader = ballot(3, 2);
+    one.receive(2, leading(leader, 0));
+    one.receive(3, following(leader, 0));
+    assert!(one.replica.promised() < leader);
+    assert_eq!(one.receive(3, take_over(ballot(2, 3), 0)), []);
+    let sent = one.receive(2, take_over(leader, 0));
+    assert_eq!(sent, [to(&[2, 3], asked_prepare(ballot(4, 1), 0, leader))]);
+}
+
+#[test]
 fn a_successor_leads_only_if_others_promise() {
     let (mut one, leader) = follower();
     one.receive(2, take_over(leader, 1));
