@@ -270,14 +270,23 @@ pub fn runs(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Checks that `bytes` contains exactly `count` items.
+/// Checks that `rest` contains exactly `count` items.
 fn check_run(mut rest: &[u8], count: u32) -> Result<(), DecodeError> {
-    for _ in 0..count {
-        let (length, after) = rest
-            .split_first_chunk::<LENGTH_BYTES>()
-            .ok_or(DecodeError::Short)?;
-        let length = u32::from_le_bytes(*length) as usize;
-        rest = after.get(length..).ok_or(DecodeError::Short)?;
+    let mut left = count as usize;
+    while left > 0 {
+        let length = rest.first_chunk().ok_or(DecodeError::Short)?;
+        let stride = LENGTH_BYTES.saturating_add(u32::from_le_bytes(*length) as usize);
+        // To go from length to length, the processor has to wait for each one to come from memory. Items of the same
+        // length, which are common, are where it expects them, so it fetches many at once.
+        let mut alike = 0;
+        while alike < left && rest.len() >= stride && rest.first_chunk() == Some(length) {
+            rest = &rest[stride..];
+            alike += 1;
+        }
+        if alike == 0 {
+            return Err(DecodeError::Short);
+        }
+        left -= alike;
     }
     if rest.is_empty() {
         Ok(())

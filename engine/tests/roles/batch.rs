@@ -1,7 +1,9 @@
 //! Batches: how requests gather.
 
-use synod_engine::batch::Batcher;
-use synod_engine::wire::client::REQUEST_HEADER_BYTES;
+use bytes::BytesMut;
+use proptest::prelude::*;
+use synod_engine::batch::{Batcher, check};
+use synod_engine::wire::client::{REQUEST_HEADER_BYTES, Request, runs};
 
 use super::one::request;
 
@@ -44,4 +46,24 @@ fn what_is_forgotten_is_not_proposed() {
         batcher.take().map(|value| value.len()),
         Some(500 + REQUEST_HEADER_BYTES)
     );
+}
+
+proptest! {
+    /// Few lengths make long runs of equal ones, which the check takes in one stride.
+    #[test]
+    fn a_request_is_well_formed_if_its_lengths_lead_to_its_end(
+        lengths in prop::collection::vec(prop::sample::select(vec![0, 0, 0, 4, 4, 4, 9]), 0..12),
+        count in 0..13_u32,
+        cut in prop::sample::select(vec![0, 0, 0, 1, 4, 8]),
+    ) {
+        let command = |length: &u32| [&length.to_le_bytes()[..], &vec![0; *length as usize]].concat();
+        let mut commands: Vec<u8> = lengths.iter().flat_map(command).collect();
+        commands.truncate(commands.len().saturating_sub(cut));
+        let whole: Vec<usize> = runs(&commands).map(|command| 4 + command.len()).collect();
+        let is_right = whole.len() == count as usize && whole.iter().sum::<usize>() == commands.len();
+        let mut value = BytesMut::new();
+        let commands = commands.into();
+        Request { count, commands, ..request(0) }.put(&mut value);
+        prop_assert_eq!(check(&value).is_ok(), is_right);
+    }
 }
