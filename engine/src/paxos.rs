@@ -3,6 +3,7 @@
 //! Public only for the tests of the individual roles; there is no need for it when embedding a replica.
 
 pub mod acceptor;
+pub mod cache;
 pub mod candidate;
 pub mod confirmations;
 pub mod download;

@@ -27,6 +27,7 @@ use crate::members::Members;
 use crate::message::{Message, SnapshotInfo, Value};
 use crate::output::{LeaderEnd, Leadership, Output};
 use crate::paxos::acceptor::Acceptor;
+use crate::paxos::cache::PeerCommitIndexes;
 use crate::paxos::candidate::Candidate;
 use crate::paxos::download::Download;
 use crate::paxos::election::Election;
@@ -51,9 +52,6 @@ use succession::Succession;
 pub use replay::Replay;
 pub use voters::VoterRefusal;
 
-/// Chosen values kept in memory for lagging peers, regardless of their size.
-pub(crate) const CACHE_SLOTS_MAX: u64 = 65_536;
-
 /// The protocol of one replica, without the state machine. Call [`Replica::step`] for each event, then
 /// [`Replica::flush`] once.
 #[derive(Clone, Debug)]
@@ -70,6 +68,7 @@ pub struct Replica {
     role: Role,
     acceptor: Acceptor,
     slots: Slots,
+    peer_commit_indexes: PeerCommitIndexes,
     learner: Learner,
     fetches: Fetches,
     election: Election,
@@ -268,11 +267,7 @@ impl Replica {
         self.announce_leader(out);
         self.retain(now, out);
         out.snapshot_due = self.snapshot_due();
-        self.slots.evict(
-            self.config.limits.cache_bytes_max,
-            CACHE_SLOTS_MAX,
-            self.persist.durable(),
-        );
+        self.evict(now);
         self.check();
     }
 

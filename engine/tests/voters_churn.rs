@@ -12,7 +12,7 @@ use synod_engine::entry::{Entry, VoterChange};
 use synod_engine::ids::{
     CommandNumber, Incarnation, Lsn, ReplicaId, ReplicaSet, SessionId, Slot, Time,
 };
-use synod_engine::message::{Message, Record, Value};
+use synod_engine::message::{Chosen, Message, Record, Value};
 use synod_engine::output::Output;
 use synod_engine::random::SplitMix64;
 use synod_engine::recovery::DiskSummary;
@@ -167,8 +167,18 @@ impl Cluster {
                 link.push_back(outgoing.message.clone());
             }
         }
-        assert!(out.reads.is_empty(), "everything is in memory");
         self.learn(out.chosen);
+        // What has left the memory of a replica is chosen, and its WAL would have the same values as everybody's.
+        for read in out.reads {
+            assert_ne!(read.to, from, "no disk has a hole");
+            let values = self.chosen.range(read.from..=read.through).take(100);
+            let chosen = Chosen {
+                from: read.from,
+                values: values.map(|(_, value)| value.clone()).collect(),
+            };
+            let link = self.links.entry((from, read.to)).or_default();
+            link.push_back(Message::Chosen(chosen));
+        }
     }
 
     /// Five milliseconds: some of what was sent arrives, some disks are done, and every replica has a turn.

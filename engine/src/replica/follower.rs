@@ -213,6 +213,7 @@ impl Replica {
         let ballot = heartbeat.ballot;
         let commit_index = heartbeat.commit_index;
         self.see_ballot(ballot);
+        self.peer_commit_indexes.observe(from, commit_index);
         if !self.config.voters.contains(from) {
             self.nonvoters.on_heartbeat(now, from, &heartbeat);
         }
@@ -311,6 +312,17 @@ impl Replica {
                 values,
             }),
         );
+    }
+
+    /// Frees the chosen values that no peer will fetch, and those for which there is no room.
+    pub(super) fn evict(&mut self, now: Time) {
+        let nonvoters = self.nonvoters.heard(now, &self.config);
+        let peers = self.voting_peers().iter().chain(nonvoters.iter()).collect();
+        let commit_index = self.slots.commit_index();
+        let slots_max = self.peer_commit_indexes.slots_to_keep(peers, commit_index);
+        let bytes_max = self.config.limits.cache_bytes_max;
+        self.slots
+            .evict(bytes_max, slots_max, self.persist.durable());
     }
 
     fn heartbeat_role(&self, now: Time) -> HeartbeatRole {

@@ -10,6 +10,7 @@ use crate::members::Members;
 use crate::message::{Accept, Record, SnapshotInfo};
 use crate::output::{Leadership, Output};
 use crate::paxos::acceptor::Acceptor;
+use crate::paxos::cache::{CACHE_SLOTS_MAX, PeerCommitIndexes};
 use crate::paxos::election::Election;
 use crate::paxos::fetches::Fetches;
 use crate::paxos::learner::Learner;
@@ -25,7 +26,7 @@ use crate::paxos::validation::Violations;
 use crate::quorum::Quorums;
 
 use super::succession::Succession;
-use super::{CACHE_SLOTS_MAX, Counters, Replica, Role};
+use super::{Counters, Replica, Role};
 
 /// A replica whose records are being read.
 #[derive(Clone, Debug)]
@@ -218,6 +219,7 @@ impl Replay {
             batcher: Batcher::new(self.config.limits.batch_bytes_max),
             config: self.config,
             founding: self.founding,
+            peer_commit_indexes: PeerCommitIndexes::default(),
             nonvoters: NonVoters::default(),
             repair: self.repair,
             newcomer: None,

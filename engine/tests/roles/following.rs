@@ -45,6 +45,22 @@ fn a_small_value_is_copied_out_of_the_packets_that_brought_it() {
 }
 
 #[test]
+fn a_value_stays_in_memory_until_every_peer_has_said_that_it_knows_it() {
+    let mut one = with_chosen(5, 1 << 20);
+    // Returns the first slot that is sent from memory.
+    let mut first_in_memory = |from: u8, commit_index| {
+        one.receive(
+            from,
+            heartbeat(ballot(1, 2), HeartbeatRole::Follower, commit_index),
+        );
+        (1..=5).find(|slot| !one.receive(3, fetch(*slot, *slot)).is_empty())
+    };
+    assert_eq!(first_in_memory(2, 5), Some(1));
+    assert_eq!(first_in_memory(3, 2), Some(3));
+    assert_eq!(first_in_memory(3, 5), None);
+}
+
+#[test]
 fn a_peer_is_given_only_what_is_chosen() {
     let (mut one, leader) = (One::new(config(3)), ballot(1, 2));
     one.receive(2, accept(leader, 1, 0, value("a")));
