@@ -182,10 +182,10 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         self.replica.flush(now, &mut self.out);
         ended(Stage::Core);
-        self.persist();
-        ended(Stage::Persist);
         self.replicate();
         ended(Stage::Replicate);
+        self.persist();
+        ended(Stage::Persist);
         self.apply();
         self.compare(now)?;
         ended(Stage::Apply);
@@ -384,12 +384,16 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
 
     #[inline(never)]
     fn replicate(&mut self) {
+        let has_messages = !self.out.messages.is_empty();
         for outgoing in self.out.messages.drain(..) {
             let lane = peer::lane(&outgoing.message);
             let frame = peer::encode(&outgoing.message);
             for to in outgoing.to.iter() {
                 self.network.send(to, lane, frame.clone());
             }
+        }
+        if has_messages {
+            self.network.flush_peers();
         }
     }
 

@@ -204,6 +204,10 @@ pub trait Network {
         Vec::new()
     }
 
+    /// Sends what has been collected for peers without waiting for the end of the turn, if that is possible. Their part of the
+    /// work on a slot takes longest, and so it runs beside what this replica writes and applies.
+    fn flush_peers(&mut self) {}
+
     /// Sends everything collected during this turn.
     fn flush(&mut self);
 

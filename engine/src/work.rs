@@ -11,10 +11,10 @@ pub enum Stage {
     Arrivals,
     /// Newly durable records, deadlines and proposals.
     Core,
+    /// Encoding messages and sending them.
+    Replicate,
     /// Passing records to the WAL.
     Persist,
-    /// Encoding messages and passing them to the network.
-    Replicate,
     /// Executing what is chosen, and writing the replies.
     Apply,
     /// Reads for peers, snapshots and status requests.
@@ -29,8 +29,8 @@ impl Stage {
         Stage::Store,
         Stage::Arrivals,
         Stage::Core,
-        Stage::Persist,
         Stage::Replicate,
+        Stage::Persist,
         Stage::Apply,
         Stage::Serve,
         Stage::Flush,

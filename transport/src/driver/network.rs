@@ -310,6 +310,10 @@ impl Network for DirectNetwork {
         members::addresses(of, &self.peers, |peer| self.endpoint.remote_address(peer))
     }
 
+    fn flush_peers(&mut self) {
+        self.transmit_all();
+    }
+
     fn flush(&mut self) {
         self.send_all();
     }
