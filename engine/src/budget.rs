@@ -3,8 +3,8 @@
 
 use crate::config::{Config, READS_WAITING_MAX, SNAPSHOT_PARTS_AHEAD, unsynced_with_promises_max};
 use crate::message::SNAPSHOT_PART_BYTES_MAX;
-use crate::queries::QUERIES_WAITING_BYTES_MAX;
 use crate::paxos::cache::CACHE_SLOTS_MAX;
+use crate::queries::QUERIES_WAITING_BYTES_MAX;
 use crate::sessions::{REPLY_BYTES_MAX, SESSION_REPLY_BYTES_MAX, SESSIONS_MAX};
 use crate::snapshot::READING_MAX;
 

@@ -19,7 +19,6 @@ use super::churn::Churn;
 use super::clients::Clients;
 use super::connections::{Came, Connection, Connections, Stage};
 use super::end::End;
-use super::fragments::Fragment;
 use super::greeting::{Manners, peer_certificate};
 use super::links::Links;
 use super::reassembly::Reassembly;
@@ -193,18 +192,9 @@ impl Endpoint {
 
     /// The next datagram that is no fragment, or the next packet that fragments complete.
     fn next_packet(&mut self, received: &mut Received) -> Option<BytesMut> {
-        loop {
-            let accepts = self.limits.fragments_from_bytes_per_s.is_some();
-            let Some(fragment) = Fragment::of(received.peek()).filter(|_| accepts) else {
-                return received.take();
-            };
-            let packet = self
-                .reassembly
-                .add(received.from, &fragment, &self.counters);
-            received.skip();
-            if packet.is_some() {
-                return packet;
-            }
+        match self.limits.fragments_from_bytes_per_s {
+            Some(_) => self.reassembly.next_packet(received, &self.counters),
+            None => received.take(),
         }
     }
 

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 
 use bytes::BytesMut;
 
-use super::fragments::Fragment;
+use super::fragments::{Fragment, HEADER_BYTES};
+use super::received::Received;
 use crate::counters::Counters;
 use crate::limits::UNFINISHED_PACKETS_MAX;
 use crate::paths::PACKET_BYTES_MAX;
@@ -28,14 +29,38 @@ struct Unfinished {
 }
 
 impl Reassembly {
+    /// Removes datagrams from `received` until there is a packet: one that is no fragment, or what fragments complete.
+    pub fn next_packet(
+        &mut self,
+        received: &mut Received,
+        counters: &Counters,
+    ) -> Option<BytesMut> {
+        loop {
+            let Some(fragment) = Fragment::of(received.peek()) else {
+                return received.take();
+            };
+            if let Some(fragments) = whole_packet(&fragment, &received.bytes) {
+                self.drop_at(self.place_of(received.from), counters);
+                counters.udp_reassembled_packets.add(1);
+                let shape = (fragment.part.len(), fragment.packet_bytes);
+                return Some(join(&mut received.bytes, fragments, shape));
+            }
+            let packet = self.add(received.from, &fragment, counters);
+            received.skip();
+            if packet.is_some() {
+                return packet;
+            }
+        }
+    }
+
     /// Returns the packet that this fragment completes.
-    pub fn add(
+    fn add(
         &mut self,
         from: SocketAddr,
         fragment: &Fragment,
         counters: &Counters,
     ) -> Option<BytesMut> {
-        let known = self.unfinished.iter().rposition(|each| each.from == from);
+        let known = self.place_of(from);
         let same = known.filter(|at| self.unfinished[*at].has(fragment));
         let at = match same {
             Some(at) => at,
@@ -71,9 +96,7 @@ impl Reassembly {
             return None;
         }
         let oldest = (self.unfinished.len() == UNFINISHED_PACKETS_MAX).then_some(0);
-        if let Some(lost) = former.or(oldest).and_then(|at| self.unfinished.remove(at)) {
-            counters.udp_fragments_dropped.add(lost.fragments as u64);
-        }
+        self.drop_at(former.or(oldest), counters);
         self.unfinished.push_back(Unfinished {
             from,
             packet: first.packet,
@@ -83,6 +106,53 @@ impl Reassembly {
         });
         Some(self.unfinished.len() - 1)
     }
+
+    fn place_of(&self, from: SocketAddr) -> Option<usize> {
+        self.unfinished.iter().rposition(|each| each.from == from)
+    }
+
+    fn drop_at(&mut self, place: Option<usize>, counters: &Counters) {
+        if let Some(lost) = place.and_then(|at| self.unfinished.remove(at)) {
+            counters.udp_fragments_dropped.add(lost.fragments as u64);
+        }
+    }
+}
+
+/// How many fragments the packet has, if `train` begins with all of them, of which `first` is the first. That is the usual case.
+fn whole_packet(first: &Fragment, train: &[u8]) -> Option<usize> {
+    let is_allowed = (1..=usize::from(PACKET_BYTES_MAX)).contains(&first.packet_bytes);
+    if !is_allowed || first.index != 0 || first.part.is_empty() {
+        return None;
+    }
+    let fragments = first.packet_bytes.div_ceil(first.part.len());
+    let datagrams = train.get(..first.packet_bytes + fragments * HEADER_BYTES)?;
+    let mut datagrams = datagrams
+        .chunks(HEADER_BYTES + first.part.len())
+        .enumerate();
+    let are_in_order = datagrams.all(|(index, datagram)| {
+        Fragment::of(datagram).is_some_and(|each| {
+            (each.packet, each.packet_bytes, usize::from(each.index))
+                == (first.packet, first.packet_bytes, index)
+        })
+    });
+    are_in_order.then_some(fragments)
+}
+
+/// Removes the fragments of a packet from the front of `train`, and moves their parts together where they are. The kernel has just
+/// written that memory, so it is at hand, which a new buffer is not.
+fn join(
+    train: &mut BytesMut,
+    fragments: usize,
+    (part_bytes, packet_bytes): (usize, usize),
+) -> BytesMut {
+    let datagram_bytes = HEADER_BYTES + part_bytes;
+    let mut packet = train.split_to(train.len().min(fragments * datagram_bytes));
+    for index in 0..fragments {
+        let (from, to) = (index * datagram_bytes + HEADER_BYTES, index * part_bytes);
+        packet.copy_within(from..from + part_bytes.min(packet_bytes - to), to);
+    }
+    packet.truncate(packet_bytes);
+    packet
 }
 
 impl Unfinished {
@@ -139,7 +209,40 @@ mod tests {
         (packets, counters.udp_fragments_dropped.get())
     }
 
+    /// The packets that come of these datagrams of one sender, if the kernel combines so many at a time.
+    fn from_trains(datagrams: &[Vec<u8>], at_a_time: usize) -> Vec<Vec<u8>> {
+        let (mut reassembly, counters) = (Reassembly::default(), Counters::default());
+        let mut packets = Vec::new();
+        for train in datagrams.chunks(at_a_time) {
+            let mut received = Received {
+                from: sender(1),
+                to: None,
+                ecn: None,
+                datagram_bytes: train[0].len(),
+                bytes: BytesMut::from(&train.concat()[..]),
+            };
+            let next = || reassembly.next_packet(&mut received, &counters);
+            packets.extend(std::iter::from_fn(next).map(Vec::from));
+        }
+        packets
+    }
+
     proptest! {
+        #[test]
+        fn trains_give_the_packets_that_their_fragments_would_give_one_by_one(
+            packet_bytes in 1_201..=usize::from(PACKET_BYTES_MAX),
+            bytes in 1..60_000_usize,
+            at_a_time in 1..64_usize,
+            spoiled in proptest::option::of((any::<prop::sample::Index>(), 1..HEADER_BYTES, any::<u8>())),
+        ) {
+            let [mut datagrams, _] = train(bytes, packet_bytes, 1_472);
+            if let Some((which, at, byte)) = spoiled {
+                which.get_mut(&mut datagrams)[at] = byte;
+            }
+            let (one_by_one, _) = reassembled(datagrams.iter().map(|each| (1, each)));
+            prop_assert_eq!(from_trains(&datagrams, at_a_time), one_by_one);
+        }
+
         #[test]
         fn packets_of_any_size_come_back_as_they_were(
             packet_bytes in 1_201..=usize::from(PACKET_BYTES_MAX),
