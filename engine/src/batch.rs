@@ -26,8 +26,8 @@ pub struct Batcher {
     open: BytesMut,
     turns: Turns,
     bytes: usize,
-    /// About the size of the longest of the last batches. The next one starts with this capacity, so that it is not moved
-    /// as it grows: long and short ones often take turns.
+    /// About the size of the longest of the last batches. The next one starts with half as much room again, so that it is not
+    /// moved as it grows: long and short ones often take turns.
     recent_bytes: usize,
 }
 
@@ -76,8 +76,8 @@ impl Batcher {
 
     fn append(&mut self, entry: &Entry) {
         if self.open.is_empty() {
-            self.open
-                .reserve(self.recent_bytes.max(entry.encoded_bytes()));
+            let expected = (self.recent_bytes + self.recent_bytes / 2).min(self.aim_bytes);
+            self.open.reserve(expected.max(entry.encoded_bytes()));
         }
         entry.put(&mut self.open);
     }
