@@ -7,6 +7,7 @@ mod elected;
 mod held;
 mod members;
 mod queries;
+mod reads;
 mod report;
 mod sessions;
 mod snapshots;
@@ -16,11 +17,10 @@ mod transfer;
 use std::collections::{HashMap, VecDeque};
 
 use crate::admission::{Admission, RequestVerdict};
-use crate::config::READS_WAITING_MAX;
 use crate::divergence::Comparison;
 use crate::entry::Entry;
 use crate::ids::{ClientId, CommandNumber, ReplicaId, SessionId, Time};
-use crate::message::{Chosen, Message, StateHash};
+use crate::message::StateHash;
 use crate::metrics::Metric;
 use crate::output::{Output, ReadForPeer};
 use crate::queries::QueryQueue;
@@ -384,7 +384,9 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
 
     #[inline(never)]
     fn replicate(&mut self) {
-        let has_messages = !self.out.messages.is_empty();
+        if self.out.messages.is_empty() {
+            return;
+        }
         for outgoing in self.out.messages.drain(..) {
             let lane = peer::lane(&outgoing.message);
             let frame = peer::encode(&outgoing.message);
@@ -392,9 +394,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                 self.network.send(to, lane, frame.clone());
             }
         }
-        if has_messages {
-            self.network.flush_peers();
-        }
+        self.network.flush_peers();
     }
 
     #[inline(never)]
@@ -415,51 +415,6 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             // The entries admitted with it were not executed, so the clients' retries must be admitted again.
             self.admission.forget_admitted();
         }
-    }
-
-    /// Passes read requests, from peers and from this replica itself, to the WAL's reader, and delivers the results.
-    fn serve_reads(&mut self, now: Time) -> Result<(), WalError> {
-        let bytes_max = self.replica.config().limits.fetch_bytes_max;
-        let own = self.replica.config().replica;
-        for read in self.out.reads.drain(..) {
-            if read.to == own {
-                self.to_read_back = Some(read);
-            } else if self.reading.len() < READS_WAITING_MAX
-                && self.wal.read(read.from, read.through, bytes_max)
-            {
-                self.reading.push_back(read.to);
-            } else {
-                self.counters.reads_dropped += 1;
-            }
-        }
-        if let Some(read) = self.to_read_back
-            && self.wal.read(read.from, read.through, bytes_max)
-        {
-            self.to_read_back = None;
-            self.reading.push_back(own);
-        }
-        while let Some(read) = self.wal.take_read()? {
-            let to = self.reading.pop_front().expect("a read was asked for");
-            if to == own {
-                self.read_back = Some(read);
-            } else if read.values.is_empty() {
-                let from = read.from;
-                let input = Input::NothingToRead { to, from };
-                self.replica.step(now, input, &mut self.out);
-            } else {
-                self.send_chosen(to, read);
-            }
-        }
-        Ok(())
-    }
-
-    fn send_chosen(&mut self, to: ReplicaId, read: WalRead) {
-        let message = Message::Chosen(Chosen {
-            from: read.from,
-            values: read.values,
-        });
-        let frame = peer::encode(&message);
-        self.network.send(to, peer::lane(&message), frame);
     }
 
     fn report_status(&mut self, now: Time) {
