@@ -418,7 +418,8 @@ impl Default for Timers {
             retransmit_ns: 200 * MS,
             disk_stall_ns: 2_000 * MS,
             slot_pace_ns: MS / 4,
-            thrift_ns: 0,
+            // Several slots pass in this time on a local network, and none between regions.
+            thrift_ns: 4 * MS,
             lease: LeaseTerms::default(),
         }
     }

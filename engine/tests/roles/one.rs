@@ -36,6 +36,8 @@ pub fn config(replicas: u8) -> Config {
     config.timers.election_jitter_ns = 1;
     // Otherwise it would take megabytes until anything is trimmed.
     config.limits.log_kept_bytes = 0;
+    // Every value goes to every follower at once, except in the tests of thrift.
+    config.timers.thrift_ns = 0;
     config
 }
 

@@ -137,6 +137,8 @@ fn config(replica: ReplicaId, replicas: u8) -> Config {
     config.limits.snapshot_part_bytes = PART_BYTES as u32;
     // Otherwise it would take megabytes until anything is trimmed.
     config.limits.log_kept_bytes = 0;
+    // Every value goes to every follower at once, so that a trace shows the protocol and not its timing.
+    config.timers.thrift_ns = 0;
     config
 }
 

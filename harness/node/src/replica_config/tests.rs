@@ -31,11 +31,7 @@ fn defaults_fill_what_is_left_out() {
     let settings = read(GOOD).unwrap();
     assert_eq!(settings.peers.len(), 2);
     assert_eq!(settings.engine.limits, Limits::default());
-    let timers = Timers {
-        thrift_ns: 4_000_000,
-        ..Timers::default()
-    };
-    assert_eq!(settings.engine.timers, timers);
+    assert_eq!(settings.engine.timers, Timers::default());
     assert!(settings.file.data.is_absolute());
 }
 

@@ -7,10 +7,7 @@ use synod_engine::config::{Limits, Timers};
 
 use crate::choices::DriverChoice;
 
-/// Several slots pass in this time on a local network, and none between regions.
-const THRIFT_US_DEFAULT: u64 = 4_000;
-
-/// Durations. They should be the same on all replicas. Whatever is left out has the default of [`Timers`], unless it names another.
+/// Durations. They should be the same on all replicas. Whatever is left out has the default of [`Timers`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TimersTable {
@@ -26,7 +23,7 @@ pub struct TimersTable {
     pub disk_stall_ms: Option<u64>,
     /// One slot may be in flight for each such part of the commit latency.
     pub slot_pace_us: Option<u64>,
-    /// While values keep coming, followers that no quorum needs get them only this often: 4,000 by default, and 0 for at once.
+    /// While values keep coming, followers that no quorum needs get them only this often; 0 for at once.
     pub thrift_us: Option<u64>,
     /// A leader answers queries that allow it without asking the others, for so long after they have confirmed it; 0 for never.
     pub lease_ms: Option<u64>,
@@ -153,8 +150,7 @@ impl TimersTable {
         set(&mut timers.retransmit_ns, nanos(self.retransmit_ms, MS));
         set(&mut timers.disk_stall_ns, nanos(self.disk_stall_ms, MS));
         set(&mut timers.slot_pace_ns, nanos(self.slot_pace_us, 1_000));
-        let thrift_us = self.thrift_us.unwrap_or(THRIFT_US_DEFAULT);
-        timers.thrift_ns = thrift_us.saturating_mul(1_000);
+        set(&mut timers.thrift_ns, nanos(self.thrift_us, 1_000));
         let lease = &mut timers.lease;
         set(&mut lease.interval_ns, nanos(self.lease_ms, MS));
         set(&mut lease.drift_ppm, self.clock_drift_ppm);
