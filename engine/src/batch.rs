@@ -50,6 +50,11 @@ impl Batcher {
         self.bytes
     }
 
+    /// Whether as much is waiting as a batch should have.
+    pub fn is_full(&self) -> bool {
+        self.bytes >= self.aim_bytes
+    }
+
     /// Prefers batches of at most this length from now on. A longer entry is a batch of its own.
     pub fn aim_at(&mut self, bytes: usize) {
         self.aim_bytes = bytes.min(self.batch_bytes_max);

@@ -52,6 +52,8 @@ pub struct Timers {
     /// The minimum interval between slots while others are in flight. With a commit latency of `l`, up to `l / pace`
     /// slots are in flight: the minimum of two on a LAN, the whole window on a WAN.
     pub slot_pace_ns: u64,
+    /// A batch that is not full leaves no sooner than this after the one before it; see [`crate::paxos::linger`].
+    pub linger_ns: u64,
     /// While values keep coming, followers that no quorum needs get them only this often; see [`crate::paxos::thrift`]. Zero:
     /// every follower gets every value at once.
     pub thrift_ns: u64,
@@ -327,6 +329,12 @@ impl Config {
                 rule: "at least three heartbeats, or one lost heartbeat elects a leader",
             });
         }
+        rule(
+            timers.linger_ns <= timers.heartbeat_ns,
+            "linger_ns",
+            timers.linger_ns as usize,
+            "at most a heartbeat, or commands would seem to be lost",
+        )?;
         let lease = &timers.lease;
         rule(
             lease.interval_ns <= LEASE_NS_MAX && lease.margin_ns <= LEASE_NS_MAX,
@@ -418,6 +426,7 @@ impl Default for Timers {
             retransmit_ns: 200 * MS,
             disk_stall_ns: 2_000 * MS,
             slot_pace_ns: MS / 4,
+            linger_ns: 0,
             // Several slots pass in this time on a local network, and none between regions.
             thrift_ns: 4 * MS,
             lease: LeaseTerms::default(),
@@ -480,6 +489,7 @@ mod tests {
         assert!(broken(|c| c.limits.request_bytes_max = 2 << 20).contains("request_bytes_max"));
         assert!(broken(|c| c.limits.batch_bytes_max = 2 << 20).contains("batch_bytes_max"));
         assert!(broken(|c| c.preferred_leader = Some(ReplicaId(16))).contains("preferred_leader"));
+        assert!(broken(|c| c.timers.linger_ns = 31_000_000).contains("linger_ns"));
         assert!(broken(|c| c.block_bytes = 0).contains("block_bytes"));
         assert!(broken(|c| c.limits.state_hash_slots = 0).contains("state_hash_slots"));
         assert!(broken(|c| c.timers.heartbeat_ns = 200_000_000).contains("election_timeout_ns"));

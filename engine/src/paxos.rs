@@ -14,6 +14,7 @@ pub mod held;
 pub mod leader;
 pub mod learner;
 pub mod lease;
+pub mod linger;
 pub mod log_extent;
 pub mod newcomer;
 pub mod nonvoters;

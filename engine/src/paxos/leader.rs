@@ -9,6 +9,7 @@ use crate::message::{Heartbeat, Value};
 use crate::paxos::confirmations::Confirmations;
 use crate::paxos::handover::{Handover, YIELD_AFTER_NS};
 use crate::paxos::held::HeldByAll;
+use crate::paxos::linger::Linger;
 use crate::paxos::slots::Slots;
 use crate::paxos::thrift::Thrift;
 use crate::quorum::Tally;
@@ -45,6 +46,7 @@ pub struct Leader {
     thrift: Option<Thrift>,
     /// When something was last chosen, or when this leadership began.
     progress_at: Time,
+    pub linger: Linger,
     pub confirmations: Confirmations,
     pub held: HeldByAll,
     /// Present while this leader hands over and takes nothing in.
@@ -111,6 +113,7 @@ impl Leader {
             flow: Flow::default(),
             thrift: Thrift::new(&config.timers, now),
             progress_at: now,
+            linger: Linger::default(),
             confirmations: Confirmations::default(),
             held: HeldByAll::default(),
             handover: None,

@@ -214,6 +214,7 @@ impl Replica {
     #[inline(never)]
     pub(super) fn propose_batches(&mut self, now: Time, out: &mut Output) {
         while let Role::Leader(leader) = &mut self.role {
+            leader.linger.end_wait();
             if !self.persist.has_room() {
                 if self.batcher.bytes() > 0 {
                     self.tenure.throttled(now);
@@ -227,6 +228,10 @@ impl Replica {
                 return;
             }
             self.batcher.aim_at(leader.batch_bytes(&self.config));
+            let (linger_ns, is_full) = (self.config.timers.linger_ns, self.batcher.is_full());
+            if self.batcher.bytes() > 0 && !leader.linger.lets_go(now, linger_ns, is_full) {
+                return;
+            }
             let Some(value) = self.batcher.take() else {
                 return;
             };

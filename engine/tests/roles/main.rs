@@ -23,6 +23,7 @@ mod leader;
 mod leading;
 mod learner;
 mod leases;
+mod linger;
 mod lone;
 mod newcomer;
 mod one;

@@ -99,6 +99,8 @@ pub struct Tuning {
     pub fragments: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub thrift_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub linger_us: Option<u64>,
 }
 
 impl Tuning {

@@ -52,6 +52,7 @@ impl ChaosPlan {
                 driver: None,
                 fragments: None,
                 thrift_us: None,
+                linger_us: None,
             },
             // Each client has one operation at a time.
             load: Load::closed(arguments.clients, arguments.clients),

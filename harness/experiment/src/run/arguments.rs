@@ -109,6 +109,10 @@ pub struct RunArguments {
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
+    /// Let so many microseconds pass between slots that are not full: fewer syncs and less CPU time in an open loop, while commands
+    /// wait for half of that time on average [default: 0]
+    #[arg(long, value_name = "US", value_parser = count::<u64>(0..=30_000))]
+    pub linger: Option<u64>,
     /// Largest UDP payload that path discovery may reach [default: what the interfaces to the replicas carry, which is
     /// 65000 on a loopback interface of 65536 bytes, 8972 with jumbo frames and 1472 without]
     #[arg(long, value_name = "BYTES", value_parser = count::<u16>(1_200..=65_535))]
@@ -180,6 +184,7 @@ impl RunArguments {
                 driver: self.driver,
                 fragments: self.no_fragments.then_some(false),
                 thrift_us: self.no_thrift.then_some(0),
+                linger_us: self.linger,
                 ..Tuning::default()
             },
             snapshot_distance_bytes: self.snapshot_distance,

@@ -23,6 +23,8 @@ pub struct TimersTable {
     pub disk_stall_ms: Option<u64>,
     /// One slot may be in flight for each such part of the commit latency.
     pub slot_pace_us: Option<u64>,
+    /// A batch that is not full leaves no sooner than this after the one before it; at most a heartbeat.
+    pub linger_us: Option<u64>,
     /// While values keep coming, followers that no quorum needs get them only this often; 0 for at once.
     pub thrift_us: Option<u64>,
     /// A leader answers queries that allow it without asking the others, for so long after they have confirmed it; 0 for never.
@@ -150,6 +152,7 @@ impl TimersTable {
         set(&mut timers.retransmit_ns, nanos(self.retransmit_ms, MS));
         set(&mut timers.disk_stall_ns, nanos(self.disk_stall_ms, MS));
         set(&mut timers.slot_pace_ns, nanos(self.slot_pace_us, 1_000));
+        set(&mut timers.linger_ns, nanos(self.linger_us, 1_000));
         set(&mut timers.thrift_ns, nanos(self.thrift_us, 1_000));
         let lease = &mut timers.lease;
         set(&mut lease.interval_ns, nanos(self.lease_ms, MS));

@@ -1,4 +1,4 @@
-//! Seeds in which leaders withhold values from the followers that no quorum needs.
+//! Seeds in which leaders withhold values from the followers that no quorum needs, or let batches linger.
 
 use crate::random::Random;
 
@@ -13,6 +13,7 @@ impl Plan {
         if seed >= FIRST_QUERY_SEED {
             let random = &mut Random::new(seed, THRIFT_STREAM);
             self.timers.thrift_ns = random.one_of(&[0, 4 * MS, 40 * MS]);
+            self.timers.linger_ns = random.one_of(&[0, 0, 0, MS / 4, MS]);
         }
     }
 }
