@@ -22,6 +22,7 @@ use synod_records::load_result::LoadResult;
 use synod_records::machine_use::MachineUse;
 use synod_records::minute::Minute;
 use synod_records::names;
+use synod_records::quota_pauses::QuotaPauses;
 use synod_records::timeline::Timeline;
 
 use crate::cluster::conclusion::Conclusion;
@@ -172,7 +173,7 @@ impl Window {
         let disk_failed = measured
             .as_ref()
             .is_err_and(|error| error.downcast_ref::<DiskFailed>().is_some());
-        let (mut load, metrics) = match measured {
+        let (mut load, mut metrics) = match measured {
             Ok(metrics) => (load.result().await?, metrics),
             // What was measured up to here is kept, if the load can report it.
             Err(error) => match load.stop(describe(&error)).await? {
@@ -181,7 +182,9 @@ impl Window {
             },
         };
         if let (Some(generator), Some(witness)) = (&mut load.generator, witness) {
-            let paused_ms = generator.without(&witness.end());
+            let pauses = witness.end();
+            metrics.quota_pauses = QuotaPauses::among(&pauses);
+            let paused_ms = generator.without(&pauses);
             if paused_ms > 0.0 {
                 progress.step(&format!(
                     "warning: this machine stood still for {paused_ms:.0} ms in total, and with it the system under test"

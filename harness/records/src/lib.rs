@@ -43,6 +43,7 @@ pub mod offer;
 pub mod peak;
 pub mod power_cut;
 pub mod profile;
+pub mod quota_pauses;
 pub mod recipe;
 pub mod run_folder;
 pub mod run_result;

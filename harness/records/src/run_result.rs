@@ -26,6 +26,7 @@ use crate::machine_use::MachineUse;
 use crate::minute::Minute;
 use crate::mix::Mix;
 use crate::offer::{self, OfferRates};
+use crate::quota_pauses::QuotaPauses;
 use crate::system::{self, System, Transport};
 use crate::verification::Verification;
 use crate::word::Word;
@@ -129,6 +130,9 @@ pub struct RunResult {
     /// What the cores of the machine did in the measured window; absent from runs on several machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine_use: Option<MachineUse>,
+    /// Present if a quota of CPU time stopped the machine again and again while the load ran, and that machine is the only one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_pauses: Option<QuotaPauses>,
     /// Syncs of all replicas together.
     #[serde(default)]
     pub syncs: u64,

@@ -8,6 +8,7 @@ use synod_engine::wire::client::ReplicaStatus;
 use synod_node::metrics;
 use synod_process::usage::{DISK_WRITTEN_BYTES, Usage};
 use synod_records::machine_use::MachineUse;
+use synod_records::quota_pauses::QuotaPauses;
 
 /// What one replica reports. Servers of other projects have only the metrics of [`of_process`].
 pub type Status = ReplicaStatus;
@@ -29,6 +30,8 @@ pub struct WindowMetrics {
     pub gauges: BTreeMap<u8, BTreeMap<String, u64>>,
     /// What the whole machine did meanwhile, if there is only one.
     pub machine_use: Option<MachineUse>,
+    /// How often a quota stopped it.
+    pub quota_pauses: Option<QuotaPauses>,
 }
 
 /// What the kernel counts for a process, whatever it is.
@@ -69,6 +72,7 @@ impl WindowCounters {
             counters: self.carried,
             gauges,
             machine_use: None,
+            quota_pauses: None,
         }
     }
 }

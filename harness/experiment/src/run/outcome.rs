@@ -98,6 +98,7 @@ impl Outcome {
                 ratio(used.unattributed_cores * seconds * 1e6, commands, 3)
             }),
             machine_use: window.machine_use,
+            quota_pauses: window.quota_pauses,
             syncs,
             commands_per_sync: ratio(commands, syncs_of_one, 2),
             elections: window.counter(metrics::ELECTIONS),

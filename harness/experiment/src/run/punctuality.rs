@@ -12,6 +12,7 @@ use std::thread::JoinHandle;
 
 use synod_load::punctuality::{BEAT, PAUSE_NS_MIN, monotonic_ns};
 use synod_records::load_result::LoadResult;
+use synod_records::quota_pauses;
 
 /// A pause is a problem from this length on ...
 pub const PAUSE_MS_MAX: f64 = 200.0;
@@ -72,8 +73,8 @@ impl Witness {
             while !seen.load(Ordering::Relaxed) {
                 std::thread::sleep(BEAT);
                 let (due_ns, now_ns) = (last_ns + BEAT.as_nanos() as u64, monotonic_ns());
-                // At most fifty a second, and only on a machine that hardly runs.
-                if now_ns.saturating_sub(due_ns) >= PAUSE_NS_MIN {
+                // At most seventy a second, and only on a machine that hardly runs.
+                if now_ns.saturating_sub(due_ns) >= quota_pauses::PAUSE_NS_MIN {
                     late.push((due_ns, now_ns));
                 }
                 last_ns = now_ns;

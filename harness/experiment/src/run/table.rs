@@ -190,6 +190,9 @@ fn cost_rows(rows: &mut Rows, result: &RunResult) {
     for complaint in result.machine_use.iter().flat_map(MachineUse::complaints) {
         rows.row("DISTURBED", &complaint);
     }
+    if let Some(pauses) = &result.quota_pauses {
+        rows.row("DISTURBED", &pauses.complaint());
+    }
     if result.is_at_limit_of_disk() {
         rows.row(
             "disk",
