@@ -114,7 +114,10 @@ impl Flow {
     /// How many bytes of values may be under way, at most `bytes_max`.
     pub fn window_bytes(&self, bytes_max: usize) -> usize {
         let needed = self.needed_bytes().unwrap_or_default();
-        needed.max(BYTES_MIN).min(bytes_max)
+        // What has been delivered so far is the least that the current measurement will find. So the window of a new leader, or
+        // of a load that has jumped, grows with each round trip and does not have to wait for its end.
+        let proven = usize::try_from(self.bytes / (MEASURE_NS / SPARE_NS)).unwrap_or(usize::MAX);
+        needed.max(proven).max(BYTES_MIN).min(bytes_max)
     }
 
     /// With how many bytes under way the path is busy, if its rate is known.
@@ -220,6 +223,17 @@ mod tests {
                 "{wait_ms} ms"
             );
         }
+    }
+
+    #[test]
+    fn a_wide_path_is_used_before_its_rate_is_known() {
+        let mut flow = Flow::default();
+        for ms in 0..20 {
+            flow.note_full(Time(ms * MS));
+            flow.delivered(Time((ms + 1) * MS), flow.window_bytes(4 * MIB), MS);
+        }
+        assert_eq!(flow.needed_bytes(), None);
+        assert_eq!(flow.window_bytes(4 * MIB), 4 * MIB);
     }
 
     #[test]
