@@ -75,6 +75,12 @@ impl Network for PeerNetwork {
         self.quic().announce(frame);
     }
 
+    fn flush_peers(&mut self) {
+        if let PeerNetwork::Tcp { peers, .. } = self {
+            peers.flush_peers();
+        }
+    }
+
     fn flush(&mut self) {
         if let PeerNetwork::Tcp { peers, .. } = self {
             peers.flush();

@@ -453,13 +453,14 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
             }
         }
         self.protocol.flush(now, &mut self.out);
+        for (to, lane, frame) in self.out.frames.drain(..) {
+            self.network.send(to, lane, frame);
+        }
+        self.network.flush_peers();
         for (lsn, record) in self.out.records.drain(..) {
             self.wal.append(lsn, &record);
         }
         self.wal.submit();
-        for (to, lane, frame) in self.out.frames.drain(..) {
-            self.network.send(to, lane, frame);
-        }
         self.apply();
         self.answer_queries();
         self.follow_leadership();

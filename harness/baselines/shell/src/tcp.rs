@@ -137,8 +137,13 @@ impl TcpMesh {
 
     /// Writes what was queued, right here as far as the sockets take it: no task has to wake up for it.
     pub fn flush(&mut self) {
-        self.dirty.drain(..).for_each(|stream| stream.flush());
+        self.flush_peers();
         self.clients.flush();
+    }
+
+    /// The same for the peers alone.
+    pub fn flush_peers(&mut self) {
+        self.dirty.drain(..).for_each(|stream| stream.flush());
     }
 
     pub fn report_metrics(&self, report: &mut Report<'_>) {
