@@ -9,7 +9,7 @@ use omnipaxos::messages::Message;
 use omnipaxos::messages::sequence_paxos::{PaxosMessage, PaxosMsg};
 use omnipaxos::util::NodeId;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
-use synod_baseline_shell::{Malformed, Output, Protocol, Setting};
+use synod_baseline_shell::{Malformed, Output, Protocol, Setting, tail_bytes_max};
 use synod_engine::config::Timers;
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot, Time};
 use synod_engine::message::Value;
@@ -307,15 +307,15 @@ impl Protocol for Omni {
         self.note_leadership();
         self.hand_out(out);
         self.send(out);
+        let leads = self.leads();
         let mut shared = self.store.shared();
         for record in shared.records.drain(..) {
             out.append(record);
         }
         assert!(out.appended() == shared.appended, "a record got lost");
         if self.waiting.is_empty() {
-            shared
-                .log
-                .evict(self.chosen, self.durable, self.cache_bytes_max);
+            let bytes_max = tail_bytes_max(leads, self.cache_bytes_max);
+            shared.log.evict(self.chosen, self.durable, bytes_max);
         }
     }
 

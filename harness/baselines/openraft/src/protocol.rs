@@ -14,7 +14,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::{Config, Raft, ReadPolicy, ServerState, SnapshotPolicy};
-use synod_baseline_shell::{Malformed, Output, Protocol, Setting};
+use synod_baseline_shell::{Malformed, Output, Protocol, Setting, tail_bytes_max};
 use synod_engine::config::Timers;
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot, Time};
 use synod_engine::message::Value;
@@ -204,7 +204,8 @@ impl Protocol for OpenRaft {
         }
         let applied = state.applied.map_or(Slot::ZERO, |id| slot_of(id.index));
         let durable = state.durable;
-        state.log.evict(applied, durable, self.cache_bytes_max);
+        let bytes_max = tail_bytes_max(self.leads, self.cache_bytes_max);
+        state.log.evict(applied, durable, bytes_max);
     }
 
     fn deadline(&self) -> Time {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use clap::Args;
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, Ready, StateRole};
-use synod_baseline_shell::{Malformed, Output, Protocol, Setting};
+use synod_baseline_shell::{Malformed, Output, Protocol, Setting, tail_bytes_max};
 use synod_engine::config::Timers;
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot, Time};
 use synod_engine::message::Value;
@@ -225,8 +225,13 @@ impl Protocol for RaftRs {
         while let Some((number, _)) = self.reads.pop_front_if(|(_, index)| *index <= applied.0) {
             self.confirmed = number;
         }
-        let (durable, bytes_max) = (self.durable, self.cache_bytes_max);
+        let (raft, durable) = (&self.node.raft, self.durable);
+        let leads = raft.state == StateRole::Leader;
+        let bytes_max = tail_bytes_max(leads, self.cache_bytes_max);
+        let matched = raft.prs().iter().map(|(_, progress)| progress.matched);
+        let everywhere = matched.min().filter(|_| leads).map_or(Slot::ZERO, Slot);
         let store = self.node.mut_store();
+        store.log.evict(applied.min(everywhere), durable, 0);
         store.log.evict(applied, durable, bytes_max);
         store.fetch(out);
     }

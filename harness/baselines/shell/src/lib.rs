@@ -24,7 +24,7 @@ mod replica;
 mod tcp;
 
 pub use cli::{main, main_of_synod};
-pub use log::Log;
+pub use log::{Log, tail_bytes_max};
 pub use output::Output;
 pub use protocol::{Malformed, Protocol, Setting};
 pub use recovery::Recovered;

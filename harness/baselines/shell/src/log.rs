@@ -10,6 +10,16 @@ use synod_engine::message::Value;
 /// Values in memory, whatever their size: Synod's bound for the same purpose.
 const TAIL_SLOTS_MAX: usize = 65_536;
 
+/// How many bytes of applied values stay in memory. Synod frees those that every peer has, which saves CPU time. A follower of the
+/// libraries doesn't know which these are, so it keeps about as much as that comes to under load.
+pub fn tail_bytes_max(leads: bool, cache_bytes_max: usize) -> usize {
+    const FOLLOWER_BYTES_MAX: usize = 2 << 20;
+    match leads {
+        true => cache_bytes_max,
+        false => cache_bytes_max.min(FOLLOWER_BYTES_MAX),
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Log {
     /// The first slot of each run of slots with the same ballot. Grows by one with each change of leader.
