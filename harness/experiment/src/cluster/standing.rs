@@ -21,6 +21,8 @@ const LEADER_MAX: Duration = Duration::from_secs(15);
 const SETTLE_MAX: Duration = Duration::from_secs(30);
 /// The files of the logs are ready within this time, or the load begins without them.
 const SEGMENTS_MAX: Duration = Duration::from_secs(60);
+/// A disk that has just taken all those files stalls for a moment longer. A warm-up covers that, if there is one.
+const DISK_REST: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(20);
 
 /// What a replica reported when it was asked last.
@@ -107,6 +109,9 @@ impl Cluster<'_> {
                 ready.is_some_and(|ready| ready + 1 < wanted as u64) && refused == Some(0)
             };
             if !statuses.values().any(is_behind) {
+                if self.plan.warmup_s == 0 {
+                    tokio::time::sleep(DISK_REST).await;
+                }
                 return Ok(());
             }
             if Instant::now() > deadline {
