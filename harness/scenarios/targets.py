@@ -22,6 +22,7 @@ import sys
 
 sys.dont_write_bytecode = True
 from runs import SYNOD, Runs, at_least, at_most, cpu, median, p50, p99, tail, throughput
+from tails import beginning, lingering, peak, steady
 
 TCP = ("raft-rs", "tcp")
 TLS = ("raft-rs", "tls")
@@ -103,28 +104,6 @@ def nine_replicas(runs):
     runs.run(["--outstanding", 1024, "--replicas", 9])
     ratios = [leader_cpu(9) / leader_cpu(3) for _ in range(runs.arguments.repeat)]
     return {"leader CPU per command, 9 / 3 replicas": at_most(2.6, statistics.median(ratios))}
-
-
-def peak(runs):
-    return int(runs.run(["--outstanding", 1024])["throughput_per_s"])
-
-
-def steady(runs):
-    result = runs.run(["--rate", peak(runs) // 2], seconds=600)
-    latency = result["latency_us"]
-    return {
-        "p99.9 / p50": at_most(5, latency["p999"] / latency["p50"]),
-        "longest, ms": at_most(50, latency["max"] / 1000),
-    }
-
-
-def beginning(runs):
-    """Spikes of the first ten seconds. Some are the machine's: they are there without a cluster as well."""
-    results = [runs.run(["--rate", peak(runs) // 2], seconds=10, warmup=0) for _ in range(runs.arguments.repeat)]
-    return {
-        "p99.9 / p50": at_most(5, median(results, lambda result: result["latency_us"]["p999"] / p50(result))),
-        "longest, ms": at_most(10, median(results, lambda result: result["latency_us"]["max"] / 1000)),
-    }
 
 
 def kills(runs):
@@ -393,10 +372,11 @@ ROWS = [
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
+    ("lingering", "loopback, 400,000 commands/s, batches that linger", 3, lingering),
     ("slots", "loopback, what a slot costs", 3, slots),
     ("nine", "loopback, 1,024 outstanding, more replicas", 3, nine_replicas),
-    ("steady", "loopback, ten minutes at half the peak", 12, steady),
-    ("beginning", "loopback, the first ten seconds at half the peak", 3, beginning),
+    ("steady", "loopback, ten minutes at half the peak", 13, steady),
+    ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
     ("calm", "loopback, no reason to elect anybody", 14, calm),

@@ -1,0 +1,103 @@
+"""The rows of targets.py about the tails of an open loop, and what the disk alone does to them."""
+
+import mmap
+import os
+import pathlib
+import statistics
+import tempfile
+import time
+
+from runs import at_most, cpu, median, p50, p99, throughput
+
+PAGE = 4096
+FILE_BYTES = 256 << 20
+WRITES_PER_S = 1000
+
+
+def peak(runs):
+    return int(runs.run(["--outstanding", 1024])["throughput_per_s"])
+
+
+def spread(result):
+    return result["latency_us"]["p999"] / p50(result)
+
+
+def longest_ms(result):
+    return result["latency_us"]["max"] / 1000
+
+
+def disk_alone(runs, rate, seconds):
+    """The control: no cluster, but one synced write each millisecond, with as many bytes as three replicas have of so many commands.
+    Times count from when a write was due, as in an open loop."""
+    block = mmap.mmap(-1, max(1, 3 * 128 * rate // WRITES_PER_S // PAGE) * PAGE)
+    block.write(os.urandom(len(block)))
+    offsets = range(0, FILE_BYTES, len(block))
+    with tempfile.TemporaryDirectory(dir=runs.arguments.data or runs.arguments.out) as folder:
+        file = os.open(pathlib.Path(folder) / "alone", os.O_CREAT | os.O_WRONLY | os.O_DIRECT | os.O_DSYNC)
+        for offset in offsets:
+            os.pwrite(file, block, offset)
+        time.sleep(1)
+        began, times_us = time.monotonic(), []
+        for nth in range(seconds * WRITES_PER_S):
+            due = began + nth / WRITES_PER_S
+            time.sleep(max(0, due - time.monotonic()))
+            os.pwrite(file, block, offsets[nth % len(offsets)])
+            times_us.append((time.monotonic() - due) * 1e6)
+        os.close(file)
+    times_us.sort()
+    return {"latency_us": {"p50": statistics.median(times_us), "p999": times_us[len(times_us) * 999 // 1000], "max": times_us[-1]}}
+
+
+def tails(name, results):
+    return {
+        f"{name}: p99.9 / p50": {"value": round(median(results, spread), 1)},
+        f"{name}: longest, ms": {"value": round(median(results, longest_ms), 1)},
+    }
+
+
+def steady(runs):
+    rate = peak(runs) // 2
+    result = runs.run(["--rate", rate], seconds=600)
+    return {
+        "commands/s": {"value": rate},
+        "p99.9 / p50": at_most(5, spread(result)),
+        "longest, ms": at_most(50, longest_ms(result)),
+        "pauses by a quota": {"value": result.get("quota_pauses", {}).get("count", 0)},
+        **tails("the disk alone, 1 min", [disk_alone(runs, rate, 60)]),
+    }
+
+
+def beginning(runs):
+    """Spikes of the first ten seconds, also with fewer syncs, and without a cluster."""
+    rate, times = peak(runs) // 2, {"seconds": 10, "warmup": 0}
+    usual, lingered, alone = [], [], []
+    for _ in range(runs.arguments.repeat):
+        usual.append(runs.run(["--rate", rate], **times))
+        lingered.append(runs.run(["--rate", rate, "--linger", 1000], **times))
+        alone.append(disk_alone(runs, rate, 10))
+    return {
+        "commands/s": {"value": rate},
+        "p99.9 / p50": at_most(5, median(usual, spread)),
+        "longest, ms": at_most(10, median(usual, longest_ms)),
+        **tails("--linger 1000", lingered),
+        **tails("the disk alone", alone),
+    }
+
+
+def lingering(runs):
+    """What an open loop gains and loses when slots are at least so many microseconds apart."""
+    found = {linger: [] for linger in (0, 500, 1000)}
+    for _ in range(runs.arguments.repeat):
+        for linger, results in found.items():
+            results.append(runs.run(["--rate", 400_000, "--linger", linger], seconds=4, warmup=1))
+    figures = {
+        "replica CPU per command, us": cpu,
+        "syncs/s": lambda result: 3 * throughput(result) / result["commands_per_sync"],
+        "p50, us": p50,
+        "p99, us": p99,
+    }
+    return {
+        f"--linger {linger}: {name}": {"value": round(median(results, figure), 2)}
+        for linger, results in found.items()
+        for name, figure in figures.items()
+    }
