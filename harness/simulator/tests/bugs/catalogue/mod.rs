@@ -9,6 +9,7 @@ mod leases;
 mod queries;
 mod recovery;
 mod remarks;
+mod savings;
 mod sessions;
 mod snapshots;
 mod storage;
@@ -167,6 +168,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         transfer::BUGS,
         voters::BUGS,
         held::BUGS,
+        savings::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }

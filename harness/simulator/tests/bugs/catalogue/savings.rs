@@ -1,0 +1,110 @@
+//! What saves work under load: thrift, lingering, and shortcuts on the path of the bytes. Most mistakes in them only cost time, which no
+//! seed notices, so each has a test.
+
+use super::{Bug, edit};
+
+const THRIFT: &str = "engine/src/paxos/thrift.rs";
+const LINGER: &str = "engine/src/paxos/linger.rs";
+const CACHE: &str = "engine/src/paxos/cache.rs";
+const WIRE: &str = "engine/src/wire/client.rs";
+const REASSEMBLY: &str = "transport/src/driver/reassembly.rs";
+
+pub const BUGS: &[Bug] = &[
+    Bug::tested(
+        "withheld values have no deadline",
+        "they leave only with a new value, so a follower never gets the last ones",
+        ("synod-engine", "the_last_values_are_not_withheld_for_ever"),
+        &[edit(
+            THRIFT,
+            "Some(«overdue.map_or(latest, |overdue| overdue.min(latest))»)",
+            "overdue.unwrap_or(Time(u64::MAX))",
+        )],
+    ),
+    Bug::tested(
+        "nobody steps in for a stalled follower",
+        "a value that is overdue waits for the interval like any other",
+        (
+            "synod-engine",
+            "an_overdue_value_goes_to_the_other_follower_which_then_takes_the_place",
+        ),
+        &[edit(
+            THRIFT,
+            "at.plus(«OVERDUE_TIMES * self.usual_ns»)",
+            "2 * self.interval_ns",
+        )],
+    ),
+    Bug::tested(
+        "values are withheld between regions",
+        "the time that a value usually takes is not compared with the interval",
+        ("synod-engine", "nothing_is_withheld_on_a_long_path"),
+        &[edit(
+            THRIFT,
+            "|_| «self.usual_ns < self.interval_ns»",
+            "true",
+        )],
+    ),
+    Bug::tested(
+        "any amount is withheld",
+        "only the time ends it",
+        ("synod-engine", "only_so_many_bytes_are_withheld"),
+        &[edit(THRIFT, "|| «bytes >= WITHHELD_BYTES_MAX»", "false")],
+    ),
+    Bug::tested(
+        "a full batch lingers",
+        "the time is waited for although nothing more fits",
+        ("synod-engine", "a_full_batch_does_not_wait"),
+        &[edit(LINGER, "self.is_waiting = «!is_full» &&", "true")],
+    ),
+    Bug::tested(
+        "a lingering batch has no deadline",
+        "it leaves only when something else gives the leader a turn",
+        (
+            "synod-engine",
+            "what_arrives_within_the_time_leaves_together_at_its_end",
+        ),
+        &[edit(
+            LINGER,
+            "«self.is_waiting».then_some(self.not_before)",
+            "false",
+        )],
+    ),
+    Bug::tested(
+        "values are freed for the fastest peer",
+        "the highest commit index of the peers counts instead of the lowest",
+        (
+            "synod-engine",
+            "a_value_stays_in_memory_until_every_peer_has_said_that_it_knows_it",
+        ),
+        &[edit(
+            CACHE,
+            "let lowest = «known.fold(commit_index, Slot::min)»;",
+            "known.max().unwrap_or_default().min(commit_index)",
+        )],
+    ),
+    Bug::tested(
+        "a run of equal lengths goes beyond the count",
+        "a request has more commands than it says",
+        (
+            "synod-engine",
+            "a_request_is_well_formed_if_its_lengths_lead_to_its_end",
+        ),
+        &[edit(
+            WIRE,
+            "left -= «alike»;",
+            "{ while rest.len() >= stride && rest.first_chunk() == Some(length) && alike == left { rest = &rest[stride..]; } alike }",
+        )],
+    ),
+    Bug::tested(
+        "fragments are joined whatever their order",
+        "a train that is long enough is taken for a whole packet",
+        (
+            "synod-transport",
+            "trains_give_the_packets_that_their_fragments_would_give_one_by_one",
+        ),
+        &[edit(
+            REASSEMBLY,
+            "«are_in_order».then_some(fragments)",
+            "true",
+        )],
+    ),
+];
