@@ -1,7 +1,7 @@
 //! Which chosen values stay in memory: those that some peer may still ask for.
 //!
 //! The others are freed long before the cache is full. Their memory then takes the next values while the processor still has it at
-//! hand, which saves a replica about a tenth of its CPU time under load. Nothing about safety depends on this: the WAL has them all.
+//! hand. Nothing about safety depends on this: the WAL has them all.
 
 use crate::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet, Slot};
 
