@@ -63,6 +63,10 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["whole seconds", "10s or 5m"],
     ),
     (&["run", "--rate", "1e3"], &["--rate", "a whole number"]),
+    (
+        &["run", "--linger", "500", "--system", "raft-rs"],
+        &["--linger", "only Synod's"],
+    ),
     (&["run", "--seed", "x"], &["--seed", "a whole number"]),
     (&["chaos", "--seconds", "1.5"], &["whole seconds"]),
     (&["run", "--rate", "5", "--outstanding", "5"], &["--rate"]),

@@ -159,6 +159,11 @@ impl RunArguments {
                 counted(u64::from(clients), "client")
             )));
         }
+        if self.linger.is_some() && self.system != System::Synod {
+            return Err(usage(
+                "--linger: only Synod's batches can linger; leave out this flag or --system",
+            ));
+        }
         Ok(())
     }
 
