@@ -27,7 +27,7 @@ mod verdict;
 use std::path::Path;
 use std::time::Duration;
 
-use synod_experiment::layout::free_name;
+use synod_experiment::layout::{free_name, make_results};
 use synod_process::environment::Environment;
 use synod_process::output::{expect_text, make_folder, say};
 use synod_process::progress::Progress;
@@ -45,7 +45,7 @@ pub fn run(arguments: &CalibrateArguments) -> anyhow::Result<()> {
     let name = free_name("calibration", &arguments.out, arguments.name.as_deref())?;
     let data = arguments.data.as_deref().map(make_folder).transpose()?;
     interrupt::listen()?;
-    let folder = make_folder(&arguments.out.join(name))?;
+    let folder = make_results(&arguments.out, &name)?;
     let progress = Progress::new();
     let calibration = measure(arguments, &folder, data.as_deref(), &progress)?;
     file::write(&folder.join(names::CALIBRATION), &calibration)?;

@@ -1,14 +1,13 @@
 //! `synod compare`: systems side by side, under equal conditions and in one run.
 
-use synod_process::failure::usage;
-use synod_process::output::{expect_text, make_folder};
+use synod_process::output::expect_text;
 use synod_process::{command_line, toml_file};
 use synod_records::comparison::Kind;
 use synod_records::names;
 use synod_records::system::Transport;
 
 use crate::experiment::WrittenIn;
-use crate::layout::free_name;
+use crate::layout::{free_name, make_results};
 use crate::matrix::arguments::CompareArguments;
 use crate::matrix::{self, Matrix, MatrixRunner, SystemsUnderTest};
 use crate::system::Programs;
@@ -24,8 +23,7 @@ pub fn run(arguments: &CompareArguments) -> anyhow::Result<()> {
     )?;
     let systems =
         SystemsUnderTest::find(&matrix, &programs, arguments.places.inventory.as_deref())?;
-    let directory = make_folder(&arguments.places.out.join(name))
-        .map_err(|error| usage(format!("--out: {error}")))?;
+    let directory = make_results(&arguments.places.out, &name)?;
     toml_file::write(&directory.join(names::MATRIX), &matrix)?;
     let runner = MatrixRunner {
         matrix: &matrix,

@@ -59,7 +59,7 @@ impl Layout {
         addresses: Vec<(ReplicaId, SocketAddr)>,
     ) -> anyhow::Result<Layout> {
         let cluster = draw_cluster()?;
-        let results = make_results(place)?;
+        let results = make_results(place.out, place.name)?;
         let folder = make_data(place, &results).inspect_err(|_| {
             // It is empty: the name is free again.
             let _ = std::fs::remove_dir(&results);
@@ -218,10 +218,10 @@ impl Drop for Layout {
     }
 }
 
-/// Results are new: a folder that is there already is never written into.
-fn make_results(place: &Place<'_>) -> anyhow::Result<PathBuf> {
-    let made = make_folder(place.out).and_then(|out| {
-        let path = out.join(place.name);
+/// Results are new: a folder that is there already is never written into, even if its name was free a moment ago.
+pub fn make_results(out: &Path, name: &str) -> anyhow::Result<PathBuf> {
+    let made = make_folder(out).and_then(|out| {
+        let path = out.join(name);
         std::fs::create_dir(&path).with_context(|| path.display().to_string())?;
         Ok(path)
     });
@@ -308,4 +308,18 @@ pub fn free_name(kind: &str, out: &Path, given: Option<&str>) -> anyhow::Result<
         )));
     }
     Ok(name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_two_that_found_a_name_free_only_one_gets_its_folder() {
+        let out = tempfile::tempdir().unwrap();
+        let name = free_name("trend", out.path(), None).unwrap();
+        assert!(make_results(out.path(), &name).unwrap().is_dir());
+        let error = make_results(out.path(), &name).unwrap_err();
+        assert!(error.to_string().contains("never overwritten"), "{error}");
+    }
 }

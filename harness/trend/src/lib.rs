@@ -15,9 +15,9 @@ mod benchmarks;
 mod builds;
 pub mod table;
 
-use synod_experiment::layout::free_name;
+use synod_experiment::layout::{free_name, make_results};
 use synod_process::failure::usage;
-use synod_process::output::{expect_text, make_folder, say};
+use synod_process::output::{expect_text, say};
 use synod_process::progress::Progress;
 use synod_process::{command_line, interrupt, utc};
 use synod_records::calibration::calibrated_machine;
@@ -44,7 +44,7 @@ pub fn run(arguments: &TrendArguments) -> anyhow::Result<()> {
             notes.join(" ")
         )));
     }
-    let folder = make_folder(&arguments.out.join(name))?;
+    let folder = make_results(&arguments.out, &name)?;
     let mut measuring = Benchmarks {
         built: &built,
         folder: &folder,
