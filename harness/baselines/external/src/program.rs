@@ -20,7 +20,7 @@ pub struct Missing(pub String);
 #[cfg(not(feature = "etcd"))]
 pub fn without_etcd() -> anyhow::Error {
     Missing(
-        "protoc was not there when the adapter was built: apt-get install protobuf-compiler libprotobuf-dev".into(),
+        "protoc or its definitions were missing when the adapter was built: apt-get install protobuf-compiler libprotobuf-dev".into(),
     )
     .into()
 }

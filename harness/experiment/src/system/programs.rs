@@ -167,11 +167,17 @@ fn build(packages: &[String], progress: &Progress) -> anyhow::Result<Executables
     Ok(executables(&output.stdout))
 }
 
+/// Debian has the program and the definitions that it imports in separate packages, so it is not enough to find it.
 fn has_protoc() -> bool {
-    let named = std::env::var_os("PROTOC").map(PathBuf::from);
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let on_path = std::env::split_paths(&path).map(|folder| folder.join("protoc"));
-    named.into_iter().chain(on_path).any(|file| file.is_file())
+    let protoc = std::env::var_os("PROTOC").unwrap_or_else(|| "protoc".into());
+    let tried = Command::new(protoc)
+        .args([
+            "--descriptor_set_out=/dev/null",
+            "google/protobuf/descriptor.proto",
+        ])
+        .stdin(Stdio::null())
+        .output();
+    tried.is_ok_and(|output| output.status.success())
 }
 
 /// The executables that cargo's messages name.
