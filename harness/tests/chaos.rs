@@ -143,6 +143,19 @@ fn who_stays_away_beyond_the_trim_floor_comes_back_by_a_snapshot() {
     }
 }
 
+/// This seed cuts the leader off a moment before it is told to hand over.
+#[test]
+fn a_transfer_that_meets_a_fault_of_the_network_takes_effect_all_the_same() {
+    let out = directory();
+    let faults = ["--faults", "transfer,isolate", "--seconds", "6"];
+    let finished = chaos(out.path(), &[&faults[..], &["--seed", "68"]].concat());
+    if finished.lacks_hosts() {
+        return;
+    }
+    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    assert_eq!(finished.json()["occurred"]["transfer"], 1);
+}
+
 /// Lets a get of the history find a value that was overwritten before the value that it found was written.
 fn doctor(history: &Path) {
     let text = std::fs::read_to_string(history).expect("written");

@@ -1,18 +1,24 @@
 //! Faults of the replicas: their processes, what they write and what they write to.
 
+use std::time::Duration;
+
 use anyhow::Context;
 use synod_engine::ids::ReplicaId;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::data::{self, DataFault};
 use super::stalls::{self, Stall};
-use super::{Begun, Effect, FaultLane, Scene};
+use super::{Begun, Effect, FaultLane, POLL, Scene};
 use crate::cluster::Cluster;
 use crate::cluster::counters::WindowCounters;
 use crate::fault::{Action, Fault, Verb, Who};
 
 /// What a stopped process may seem to use: it stops when it next runs.
 const STOPPED_CPU_US_MAX: u64 = 20_000;
+/// For how long a drawn transfer is tried again.
+const TRANSFER_MAX: Duration = Duration::from_secs(3);
+/// From the consent of a leader until its successor is seen to lead.
+const SUCCESSION_MAX: Duration = Duration::from_secs(1);
 
 pub struct ReplicaLane<'a, 'c> {
     scene: &'a Scene<'a>,
@@ -31,10 +37,18 @@ pub enum State {
     Stopped {
         cpu_us: u64,
     },
-    /// Who was to lead next, or why nobody was.
-    Transferred(Result<ReplicaId, String>),
+    /// A transfer is over when it has begun.
+    Transferred(Effect),
     Data(DataFault),
     Stall(Stall),
+}
+
+/// The last try to make a leader hand over.
+struct Transfer {
+    at: Instant,
+    /// Unless the leader refused.
+    successor: Option<ReplicaId>,
+    effect: Effect,
 }
 
 impl<'a, 'c> ReplicaLane<'a, 'c> {
@@ -50,14 +64,46 @@ impl<'a, 'c> ReplicaLane<'a, 'c> {
         }
     }
 
-    /// Tells the leader to hand over.
-    async fn transfer(
-        &mut self,
-        to: Option<ReplicaId>,
-    ) -> anyhow::Result<Result<ReplicaId, String>> {
+    /// Has the leader hand over. A fault of the other lane may make it refuse, or keep its successor from hearing of it, so a
+    /// drawn transfer is tried again.
+    async fn transfer(&self, to: Option<ReplicaId>) -> anyhow::Result<Transfer> {
+        let is_drawn = self.scene.injector.chaos.is_some();
+        let deadline = Instant::now() + TRANSFER_MAX;
+        loop {
+            let at = Instant::now();
+            let leader = self.leader().await.context("nobody leads")?;
+            let (successor, effect) = match self.cluster.transfer(leader, to).await {
+                Ok(successor) => (Some(successor), self.await_leader(successor).await),
+                Err(why) => (None, Effect::new(false, why)),
+            };
+            if effect.took_effect || !is_drawn || at >= deadline {
+                return Ok(Transfer {
+                    at,
+                    successor,
+                    effect,
+                });
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    async fn await_leader(&self, successor: ReplicaId) -> Effect {
+        let deadline = Instant::now() + SUCCESSION_MAX;
+        let mut leader = self.leader().await;
+        while leader != Some(successor) && Instant::now() < deadline {
+            sleep(POLL).await;
+            leader = self.leader().await;
+        }
+        let evidence = match leader {
+            Some(leader) => format!("replica {} leads", leader.0),
+            None => "nobody leads".into(),
+        };
+        Effect::new(leader == Some(successor), evidence)
+    }
+
+    async fn leader(&self) -> Option<ReplicaId> {
         let up: Vec<ReplicaId> = self.cluster.up.borrow().iter().copied().collect();
-        let leader = self.scene.leader(&up).await.context("nobody leads")?;
-        Ok(self.cluster.transfer(leader, to).await)
+        self.scene.leader(&up).await
     }
 
     /// A counter starts again from zero with its process.
@@ -107,10 +153,10 @@ impl FaultLane for ReplicaLane<'_, '_> {
             }
             Verb::Transfer => {
                 let to = matches!(who, Who::Replicas(_)).then_some(first);
-                let outcome = self.transfer(to).await?;
+                let transfer = self.transfer(to).await?;
                 // The leader may have chosen another follower.
-                replicas = outcome.iter().copied().chain(replicas).take(1).collect();
-                State::Transferred(outcome)
+                (at, replicas) = (transfer.at, vec![transfer.successor.unwrap_or(first)]);
+                State::Transferred(transfer.effect)
             }
             Verb::PowerCut => {
                 disks = cluster.cut_power(&replicas).await?;
@@ -165,16 +211,7 @@ impl FaultLane for ReplicaLane<'_, '_> {
                     },
                 ))
             }
-            State::Transferred(Err(why)) => Ok(Effect::new(false, why)),
-            State::Transferred(Ok(to)) => {
-                let up: Vec<ReplicaId> = cluster.up.borrow().iter().copied().collect();
-                let leader = self.scene.leader(&up).await;
-                let evidence = match leader {
-                    Some(leader) => format!("replica {} leads", leader.0),
-                    None => "nobody leads".into(),
-                };
-                Ok(Effect::new(leader == Some(to), evidence))
-            }
+            State::Transferred(effect) => Ok(effect),
             State::Data(data) => data::end(cluster, first, data).await,
             State::Stall(stall) => stalls::end(cluster, replicas, stall, catches_up).await,
         }
