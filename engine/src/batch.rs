@@ -209,6 +209,22 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_that_is_somewhat_longer_than_the_last_needs_no_larger_buffer() {
+        let mut batcher = Batcher::new(1 << 20);
+        let push = |batcher: &mut Batcher, sessions: std::ops::Range<u64>| {
+            for session in sessions {
+                batcher.push(&request(session, 1, &[vec![0; 100]]).into());
+            }
+            batcher.open.capacity()
+        };
+        push(&mut batcher, 1..65);
+        // While it is in flight, its buffer can't be used again.
+        let _last = batcher.take();
+        let at_first = push(&mut batcher, 1..2);
+        assert_eq!(push(&mut batcher, 2..91), at_first);
+    }
+
+    #[test]
     fn a_lone_entry_is_a_batch_at_once() {
         let mut batcher = Batcher::new(1 << 20);
         assert_eq!(batcher.take(), None);

@@ -31,6 +31,8 @@ struct World {
     sent: Vec<(ReplicaId, Message)>,
     replies: Vec<ServerMessage>,
     expelled: Vec<ClientId>,
+    /// The calls that set the network and the disk to work, in their order.
+    calls: Vec<&'static str>,
 }
 
 #[derive(Clone, Default)]
@@ -39,7 +41,9 @@ struct Handle(Rc<RefCell<World>>);
 impl Wal for Handle {
     fn append(&mut self, _lsn: Lsn, _record: &Record) {}
 
-    fn submit(&mut self) {}
+    fn submit(&mut self) {
+        self.0.borrow_mut().calls.push("submit");
+    }
 
     fn durable(&mut self) -> Result<Lsn, WalError> {
         Ok(Lsn(self.0.borrow().durable))
@@ -81,6 +85,10 @@ impl Network for Handle {
     }
 
     fn announce(&mut self, _frame: Bytes) {}
+
+    fn flush_peers(&mut self) {
+        self.0.borrow_mut().calls.push("flush_peers");
+    }
 
     fn flush(&mut self) {}
 
@@ -161,6 +169,15 @@ fn no_command() -> Value {
     let mut value = BytesMut::new();
     super::one::request(0).put(&mut value);
     value.freeze()
+}
+
+#[test]
+fn messages_for_peers_leave_before_the_disk_is_written() {
+    let mut fixture = Fixture::with_two_slots();
+    fixture.world.0.borrow_mut().calls.clear();
+    // Heartbeats are due.
+    fixture.turn(100, Vec::new());
+    assert_eq!(fixture.world.0.borrow().calls, ["flush_peers", "submit"]);
 }
 
 #[test]
