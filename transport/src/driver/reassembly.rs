@@ -209,18 +209,22 @@ mod tests {
         (packets, counters.udp_fragments_dropped.get())
     }
 
+    fn received(train: &[Vec<u8>]) -> Received {
+        Received {
+            from: sender(1),
+            to: None,
+            ecn: None,
+            datagram_bytes: train[0].len(),
+            bytes: BytesMut::from(&train.concat()[..]),
+        }
+    }
+
     /// The packets that come of these datagrams of one sender, if the kernel combines so many at a time.
     fn from_trains(datagrams: &[Vec<u8>], at_a_time: usize) -> Vec<Vec<u8>> {
         let (mut reassembly, counters) = (Reassembly::default(), Counters::default());
         let mut packets = Vec::new();
         for train in datagrams.chunks(at_a_time) {
-            let mut received = Received {
-                from: sender(1),
-                to: None,
-                ecn: None,
-                datagram_bytes: train[0].len(),
-                bytes: BytesMut::from(&train.concat()[..]),
-            };
+            let mut received = received(train);
             let next = || reassembly.next_packet(&mut received, &counters);
             packets.extend(std::iter::from_fn(next).map(Vec::from));
         }
@@ -254,6 +258,16 @@ mod tests {
             prop_assert!(datagrams.len() <= packets.len() * fragments_of(packet_bytes, datagram_bytes_max));
             prop_assert_eq!(reassembled(datagrams.iter().map(|each| (1, each))), (packets, 0));
         }
+    }
+
+    #[test]
+    fn a_packet_that_arrives_in_one_train_needs_no_buffer_of_its_own() {
+        let [datagrams, packets] = train(3_000, 3_000, 1_200);
+        let mut received = received(&datagrams);
+        let place = received.bytes.as_ptr();
+        let packet = Reassembly::default().next_packet(&mut received, &Counters::default());
+        let packet = packet.expect("it is whole");
+        assert_eq!((packet.as_ptr(), &packet[..]), (place, &packets[0][..]));
     }
 
     #[test]
