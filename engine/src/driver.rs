@@ -7,12 +7,12 @@ mod elected;
 mod held;
 mod members;
 mod queries;
-mod reads;
 mod report;
 mod sessions;
 mod snapshots;
 mod stages;
 mod transfer;
+mod wal_reads;
 
 use std::collections::{HashMap, VecDeque};
 

@@ -4,7 +4,7 @@
 mod datagrams;
 mod queries;
 mod replication;
-mod thrift;
+mod savings;
 
 use synod_engine::config::{Config, Limits, Timers};
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet};
@@ -219,7 +219,7 @@ impl Plan {
         plan.draw_datagrams(seed, bounds.faults);
         plan.draw_quotas(seed);
         plan.draw_replication(seed);
-        plan.draw_thrift(seed);
+        plan.draw_savings(seed);
         plan.draw_queries(seed, bounds.faults);
         let preference = &mut Random::new(seed, PREFERENCE_STREAM);
         if plan.faults.contains(Fault::Transfer) && preference.permille(PREFERENCE_SEEDS) {

@@ -4,14 +4,14 @@ use crate::random::Random;
 
 use super::{FIRST_QUERY_SEED, MS, Plan};
 
-const THRIFT_STREAM: u64 = 65;
+const SAVINGS_STREAM: u64 = 65;
 
 impl Plan {
     /// The longer interval lets it happen on slower links and disks as well. The first seeds are older than thrift, and remain as they were.
-    pub(super) fn draw_thrift(&mut self, seed: u64) {
+    pub(super) fn draw_savings(&mut self, seed: u64) {
         self.timers.thrift_ns = 0;
         if seed >= FIRST_QUERY_SEED {
-            let random = &mut Random::new(seed, THRIFT_STREAM);
+            let random = &mut Random::new(seed, SAVINGS_STREAM);
             self.timers.thrift_ns = random.one_of(&[0, 4 * MS, 40 * MS]);
             self.timers.linger_ns = random.one_of(&[0, 0, 0, MS / 4, MS]);
         }
