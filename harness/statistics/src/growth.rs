@@ -106,7 +106,7 @@ impl Law {
         }
     }
 
-    /// `None` if the law is not defined for one of the sizes, or predicts nothing above 0 for it.
+    /// `None` if the law is not defined for one of the sizes, predicts nothing above 0 for it, or becomes infinite at some size.
     fn fit(self, runs: &[(f64, f64)], scatter: Option<f64>) -> Option<Growth> {
         let mean = |of: &dyn Fn(f64, f64) -> f64| {
             let (mut sum, mut weights) = (0.0, 0.0);
@@ -126,6 +126,9 @@ impl Law {
             Law::Saturating => (slope, start, 2.0),
             Law::Linear | Law::Shared | Law::Logarithmic | Law::Reciprocal => (start, slope, 2.0),
         };
+        if matches!(self, Law::Reciprocal | Law::Saturating) && a * b < 0.0 {
+            return None;
+        }
         let mut growth = Growth {
             law: self,
             a,
@@ -177,6 +180,13 @@ mod tests {
         assert!(bump.residue > 10.0 * bump.scatter.expect("repeated"));
         assert_eq!(Growth::fit(&measured(&[1.0, 2.0], |x| x)), None);
         assert_eq!(Growth::fit(&measured(&[1.0, 2.0, 3.0], |x| x - 1.0)), None);
+    }
+
+    #[test]
+    fn steep_growth_is_not_explained_by_a_law_with_a_pole() {
+        let sizes = measured(&[3.0, 5.0, 7.0, 9.0], |x| 7.0 * x / (17.0 - x));
+        let found = Growth::fit(&sizes).expect("enough sizes");
+        assert!(found.at(20.0) > found.at(9.0), "{found:?}");
     }
 
     #[test]
