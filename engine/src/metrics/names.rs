@@ -123,6 +123,8 @@ crate::define_metrics! {
     TRANSFERS: Counter, Times;
     /// Times that this leader went on to lead because the other replica did not take over in time.
     TRANSFERS_FAILED: Counter, Times;
+    /// Times that this replica became leader because the leader before it handed over.
+    TAKE_OVERS: Counter, Times;
     /// Times that the process was suspended for so long that the silence of its peers meant nothing.
     OWN_STALLS: Counter, Times;
     /// Reports that the process of a peer has ended: it said so, or its port refused a packet. A leader that is still

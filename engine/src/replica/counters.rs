@@ -16,6 +16,8 @@ pub(super) struct Counters {
     /// Handovers to another replica on request or preference, and those that it did not take up in time.
     pub(super) handovers: u64,
     pub(super) handovers_failed: u64,
+    /// Leaderships that began with a handover to this replica.
+    pub(super) take_overs: u64,
     /// Suspensions so long that the silence of peers means nothing.
     pub(super) own_stalls: u64,
     /// Reports that the process of a peer has ended.
@@ -76,6 +78,7 @@ impl Replica {
         report(metrics::DISK_HANDOVERS, own.disk_handovers);
         report(metrics::TRANSFERS, own.handovers);
         report(metrics::TRANSFERS_FAILED, own.handovers_failed);
+        report(metrics::TAKE_OVERS, own.take_overs);
         report(metrics::OWN_STALLS, own.own_stalls);
         report(metrics::PEERS_GONE, own.peers_gone);
         report(metrics::PROPOSALS, own.proposals);

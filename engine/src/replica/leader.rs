@@ -148,6 +148,7 @@ impl Replica {
             unreachable!("only a candidate becomes leader");
         };
         self.counters.leaderships += 1;
+        self.counters.take_overs += u64::from(candidate.successor_of.ballot != Ballot::ZERO);
         self.end_download(out);
         self.fetches.clear();
         if values.last().and_then(VoterChange::decode).is_none() {

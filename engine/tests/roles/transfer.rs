@@ -159,8 +159,17 @@ fn a_successor_leads_only_if_others_promise() {
     one.receive(2, take_over(leader, 1));
     let own = one.replica.promised();
     assert_eq!(one.count(metrics::LEADERSHIPS), 0);
+    assert_eq!(one.count(metrics::TAKE_OVERS), 0);
     one.receive(3, promise(own, 1, &[]));
     assert_eq!(one.count(metrics::LEADERSHIPS), 1);
+    assert_eq!(one.count(metrics::TAKE_OVERS), 1);
+}
+
+#[test]
+fn a_leader_that_nobody_asked_to_stand_has_not_taken_over() {
+    let (one, _) = One::established(config(3));
+    assert_eq!(one.count(metrics::LEADERSHIPS), 1);
+    assert_eq!(one.count(metrics::TAKE_OVERS), 0);
 }
 
 #[test]
