@@ -147,13 +147,19 @@ fn who_stays_away_beyond_the_trim_floor_comes_back_by_a_snapshot() {
 #[test]
 fn a_transfer_that_meets_a_fault_of_the_network_takes_effect_all_the_same() {
     let out = directory();
-    let faults = ["--faults", "transfer,isolate", "--seconds", "6"];
-    let finished = chaos(out.path(), &[&faults[..], &["--seed", "68"]].concat());
+    let arguments = ["--faults=transfer,isolate", "--seconds=6", "--seed=68"];
+    let finished = chaos(out.path(), &arguments);
     if finished.lacks_hosts() {
         return;
     }
     assert_eq!(finished.code, Some(0), "{}", finished.stderr);
     assert_eq!(finished.json()["occurred"]["transfer"], 1);
+    // An election changes the leader too.
+    let tells_of_it = |id| {
+        let log = std::fs::read_to_string(out.path().join(format!("test/replica-{id}.log")));
+        log.expect("written").contains(r#"cause="handed-over""#)
+    };
+    assert!((1..=3).any(tells_of_it), "{}", finished.stderr);
 }
 
 /// Lets a get of the history find a value that was overwritten before the value that it found was written.

@@ -1,25 +1,49 @@
-//! Telling a leader to hand over.
+//! Telling a leader to hand over, and seeing whether it has.
 
+use std::time::Duration;
+
+use anyhow::Context;
 use synod_engine::ids::ReplicaId;
+use synod_engine::metrics::TAKE_OVERS;
 use synod_engine::wire::client::Transfer;
+use synod_transport::Client;
+use tokio::time::{sleep, timeout};
 
 use super::Cluster;
 use super::observer::Observer;
 
+/// From the consent of a leader until its successor leads.
+const SUCCESSION_MAX: Duration = Duration::from_secs(1);
+const ASK_EVERY: Duration = Duration::from_millis(10);
+
 impl Cluster<'_> {
-    /// Tells `leader` to hand over. Returns who is to lead next, or why nobody is.
+    /// Tells `leader` to hand over, and returns the replica that has taken over. Who leads afterwards is no evidence of that:
+    /// the successor may have won an election. Only it knows, and counts it.
     pub async fn transfer(
         &self,
         leader: ReplicaId,
         to: Option<ReplicaId>,
-    ) -> Result<ReplicaId, String> {
+    ) -> anyhow::Result<ReplicaId> {
         let Observer::Client(client) = &self.observer else {
-            return Err("the leader is not on this machine".into());
+            anyhow::bail!("the leader is not on this machine");
         };
-        let transfer = Transfer { to, is_dry: false };
-        match client.transfer(leader, transfer).await {
-            Ok(outcome) => outcome.map_err(|refusal| refusal.to_string()),
-            Err(error) => Err(error.to_string()),
-        }
+        let order = |to, is_dry| client.transfer(leader, Transfer { to, is_dry });
+        let successor = order(to, true).await??;
+        let before = take_overs(client, successor).await?;
+        order(Some(successor), false).await??;
+        let counted = async {
+            while take_overs(client, successor).await? <= before {
+                sleep(ASK_EVERY).await;
+            }
+            Ok(successor)
+        };
+        let counted = timeout(SUCCESSION_MAX, counted).await.ok();
+        counted.with_context(|| format!("replica {} did not take over", successor.0))?
     }
+}
+
+async fn take_overs(client: &Client, replica: ReplicaId) -> anyhow::Result<u64> {
+    let status = client.status(replica).await?;
+    let counted = status.metrics.get(TAKE_OVERS);
+    counted.with_context(|| format!("replica {} is too old to count handovers", replica.0))
 }

@@ -17,8 +17,6 @@ use crate::fault::{Action, Fault, Verb, Who};
 const STOPPED_CPU_US_MAX: u64 = 20_000;
 /// For how long a drawn transfer is tried again.
 const TRANSFER_MAX: Duration = Duration::from_secs(3);
-/// From the consent of a leader until its successor is seen to lead.
-const SUCCESSION_MAX: Duration = Duration::from_secs(1);
 
 pub struct ReplicaLane<'a, 'c> {
     scene: &'a Scene<'a>,
@@ -46,9 +44,17 @@ pub enum State {
 /// The last try to make a leader hand over.
 struct Transfer {
     at: Instant,
-    /// Unless the leader refused.
-    successor: Option<ReplicaId>,
-    effect: Effect,
+    /// Who has taken over, or why nobody has.
+    successor: anyhow::Result<ReplicaId>,
+}
+
+impl Transfer {
+    fn effect(&self) -> Effect {
+        match &self.successor {
+            Ok(successor) => Effect::new(true, format!("replica {} took over", successor.0)),
+            Err(why) => Effect::new(false, why.to_string()),
+        }
+    }
 }
 
 impl<'a, 'c> ReplicaLane<'a, 'c> {
@@ -72,33 +78,12 @@ impl<'a, 'c> ReplicaLane<'a, 'c> {
         loop {
             let at = Instant::now();
             let leader = self.leader().await.context("nobody leads")?;
-            let (successor, effect) = match self.cluster.transfer(leader, to).await {
-                Ok(successor) => (Some(successor), self.await_leader(successor).await),
-                Err(why) => (None, Effect::new(false, why)),
-            };
-            if effect.took_effect || !is_drawn || at >= deadline {
-                return Ok(Transfer {
-                    at,
-                    successor,
-                    effect,
-                });
+            let successor = self.cluster.transfer(leader, to).await;
+            if successor.is_ok() || !is_drawn || at >= deadline {
+                return Ok(Transfer { at, successor });
             }
             sleep(POLL).await;
         }
-    }
-
-    async fn await_leader(&self, successor: ReplicaId) -> Effect {
-        let deadline = Instant::now() + SUCCESSION_MAX;
-        let mut leader = self.leader().await;
-        while leader != Some(successor) && Instant::now() < deadline {
-            sleep(POLL).await;
-            leader = self.leader().await;
-        }
-        let evidence = match leader {
-            Some(leader) => format!("replica {} leads", leader.0),
-            None => "nobody leads".into(),
-        };
-        Effect::new(leader == Some(successor), evidence)
     }
 
     async fn leader(&self) -> Option<ReplicaId> {
@@ -154,9 +139,10 @@ impl FaultLane for ReplicaLane<'_, '_> {
             Verb::Transfer => {
                 let to = matches!(who, Who::Replicas(_)).then_some(first);
                 let transfer = self.transfer(to).await?;
+                let effect = transfer.effect();
                 // The leader may have chosen another follower.
                 (at, replicas) = (transfer.at, vec![transfer.successor.unwrap_or(first)]);
-                State::Transferred(transfer.effect)
+                State::Transferred(effect)
             }
             Verb::PowerCut => {
                 disks = cluster.cut_power(&replicas).await?;
