@@ -58,7 +58,11 @@ impl Plan {
 
     fn log_bytes_per_s(&self) -> u64 {
         let commands_per_s = match self.load {
-            Load::Closed { outstanding, .. } => u64::from(outstanding) * TURNS_PER_S,
+            Load::Closed {
+                outstanding,
+                greedy,
+                ..
+            } => (u64::from(outstanding) + u64::from(greedy.unwrap_or(0))) * TURNS_PER_S,
             Load::Open { rate, .. } => rate,
         };
         // Each slot takes whole pages.
@@ -106,6 +110,8 @@ mod tests {
         let busy = Load::closed(1024, 4);
         assert_eq!(ready(Load::closed(1, 1), |_| ()), None);
         assert_eq!(ready(busy, |_| ()), Some(10));
+        let beside_greedy = Load::closed(24, 4).beside(Some(1000));
+        assert_eq!(ready(beside_greedy, |_| ()), Some(10));
         // From here on, the first files are used again.
         assert_eq!(ready(busy, |experiment| experiment.seconds = 600), Some(14));
         assert_eq!(ready(Load::open(1000, 4), |_| ()), None);
