@@ -16,32 +16,23 @@ use crate::wire::client::{LENGTH_BYTES, REQUEST_HEADER_BYTES, Request, runs};
 /// What a session may add to a batch before it counts as greedy, and about the size of the pieces into which the rest is
 /// divided.
 pub const SESSION_TURN_BYTES: usize = 16 << 10;
-/// Modest sessions are expected to come back within this many batches.
-const BATCHES_REMEMBERED: u32 = 8;
+/// A single modest session is expected to come back within this many batches. Many are waited for longer, because hundreds that
+/// were answered together take a while to send again.
+const BATCHES_REMEMBERED: usize = 8;
+/// Each batch forgets this fraction of the modest sessions that are expected.
+const FADING: usize = 16;
 
 /// What each session has in the open batch, and what greedy ones have beyond that.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Turns {
     shares: HashMap<SessionId, usize>,
     /// The number of sessions in the open batch that are not greedy.
     modest: usize,
-    /// The number of batches since the last one with a modest session.
-    batches_without: u32,
+    /// The most that a recent batch had, times [`BATCHES_REMEMBERED`].
+    remembered: usize,
     /// Whose turn is next.
     order: VecDeque<SessionId>,
     waiting: HashMap<SessionId, VecDeque<Entry>>,
-}
-
-impl Default for Turns {
-    fn default() -> Turns {
-        Turns {
-            shares: HashMap::new(),
-            modest: 0,
-            batches_without: BATCHES_REMEMBERED,
-            order: VecDeque::new(),
-            waiting: HashMap::new(),
-        }
-    }
 }
 
 impl Turns {
@@ -77,7 +68,7 @@ impl Turns {
         if (1..=SESSION_TURN_BYTES).contains(&before) {
             self.modest -= 1;
         }
-        self.modest > 0 || self.batches_without < BATCHES_REMEMBERED
+        self.modest > 0 || self.remembered > 0
     }
 
     /// The size of the next piece, if any is waiting. Each batch leaves room for it.
@@ -87,12 +78,14 @@ impl Turns {
     }
 
     /// How much of what is waiting belongs into the open batch, which has `batch_bytes` and room for `room_bytes`. Greedy
-    /// sessions add at most as much as the others have in it, so that it takes at most twice as long.
+    /// sessions add at most as much as the others have in it, so that it takes at most twice as long. A batch of their own
+    /// delays the modest sessions that are about to come, so the more of those are expected, the shorter it is.
     pub fn allowance(&self, batch_bytes: usize, room_bytes: usize) -> usize {
-        match self.modest {
-            0 => room_bytes,
-            _ => room_bytes.min(batch_bytes.max(SESSION_TURN_BYTES)),
-        }
+        let share = match self.modest {
+            0 => room_bytes / self.remembered.div_ceil(BATCHES_REMEMBERED).max(1),
+            _ => batch_bytes,
+        };
+        share.max(SESSION_TURN_BYTES).min(room_bytes)
     }
 
     /// The next piece of the session whose turn it is.
@@ -110,10 +103,8 @@ impl Turns {
 
     /// The open batch is complete.
     pub fn end_batch(&mut self) {
-        self.batches_without = match self.modest {
-            0 => self.batches_without.saturating_add(1),
-            _ => 0,
-        };
+        let faded = self.remembered - self.remembered.div_ceil(FADING);
+        self.remembered = faded.max(self.modest * BATCHES_REMEMBERED);
         self.modest = 0;
         self.shares.clear();
     }
@@ -221,6 +212,37 @@ mod tests {
         }
         assert_eq!((next[&1], batcher.bytes()), (sent, 0));
         assert!(left > 3_000);
+    }
+
+    /// The commands of a greedy session in each batch, after so many modest ones were in a batch and while none comes back.
+    fn batches_after(modest: u64) -> Vec<u32> {
+        let (mut batcher, mut next) = (Batcher::new(BATCH_BYTES_MAX), HashMap::new());
+        for session in 2..2 + modest {
+            batcher.push(&request(session, 1, 1));
+        }
+        take(&mut batcher, &mut next);
+        let mut sent = 0;
+        let mut one = || {
+            let waiting = sent + 1 - next.get(&1).unwrap_or(&1);
+            batcher.push(&request(1, sent + 1, 4_096 - waiting as u32));
+            sent += 4_096 - waiting;
+            take(&mut batcher, &mut next).expect("a batch")[&1]
+        };
+        (0..100).map(|_| one()).collect()
+    }
+
+    /// Modest sessions come in waves, and a long slot between two of them would delay the whole next one.
+    #[test]
+    fn a_greedy_session_has_short_slots_while_many_modest_ones_are_expected() {
+        let batches = batches_after(255);
+        let longest = batches[..20].iter().max();
+        assert!(longest <= Some(&160), "{batches:?}");
+        assert_eq!(batches.last(), Some(&4_096), "they are forgotten");
+    }
+
+    #[test]
+    fn one_modest_session_costs_a_greedy_one_only_the_slots_that_they_share() {
+        assert_eq!(batches_after(1), [4_096; 100]);
     }
 
     #[test]
