@@ -17,11 +17,10 @@ pub mod target;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use synod_analysis::report::write_beside;
 use synod_process::failure::describe;
 use synod_process::interrupt::unless_interrupted;
-use synod_process::output::{expect_text, make_folder, say};
+use synod_process::output::{expect_text, say};
 use synod_process::progress::Progress;
 use synod_process::toml_file;
 use synod_records::calibration::calibrated_machine;
@@ -30,6 +29,7 @@ use synod_records::peak::Peak;
 use synod_records::run_result::RunResult;
 use synod_records::{file, names};
 
+use crate::layout::make_results;
 use crate::supervisor::block_on;
 use arguments::LoadArguments;
 use found::Found;
@@ -99,13 +99,12 @@ async fn perform(
         plan.target,
         subject.settings
     ));
-    let folder = make_folder(&plan.out)?.join(&plan.name);
+    let folder = make_results(&plan.out, &plan.name)?;
     let Some(limit) = arguments.find_peak else {
         let result = offer(plan, &found, &folder, progress).await?;
         file::write(&folder.join(names::RESULT), &result)?;
         return Ok((Done::Load(Box::new(result)), folder));
     };
-    std::fs::create_dir(&folder).with_context(|| folder.display().to_string())?;
     let searcher = Searcher {
         plan,
         found: &found,
@@ -118,14 +117,13 @@ async fn perform(
     Ok((Done::Peak(Box::new(peak)), folder))
 }
 
-/// Offers one load. Its files go to `folder`, which it makes; the result itself is not written.
+/// Offers one load. Its files go to `folder`; the result itself is not written.
 async fn offer(
     plan: &Plan,
     found: &Found,
     folder: &Path,
     progress: &Progress,
 ) -> anyhow::Result<RunResult> {
-    std::fs::create_dir(folder).with_context(|| folder.display().to_string())?;
     let machine = calibrated_machine(folder, &plan.out);
     let environment = EnvironmentFile::of_machine(machine.clone());
     file::write(&folder.join(names::ENVIRONMENT), &environment)?;

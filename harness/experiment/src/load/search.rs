@@ -17,6 +17,8 @@ use synod_records::run_result::RunResult;
 use synod_records::word::Word;
 use synod_records::{file, names};
 
+use crate::layout::make_results;
+
 use super::found::Found;
 use super::offer;
 use super::outcome::line;
@@ -107,7 +109,7 @@ impl Searcher<'_> {
             load,
             ..self.plan.clone()
         };
-        let folder = self.folder.join(&name);
+        let folder = make_results(self.folder, &name)?;
         let progress = Progress::within(format!("step {number:>2}"));
         let mut result = offer(&plan, self.found, &folder, &progress).await?;
         // Whether the rate is held is what this load was to find out.
