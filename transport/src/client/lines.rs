@@ -26,6 +26,9 @@ use crate::version::Role;
 const RESPONSES_MAX: usize = 64;
 /// A connection that finds so many others in its process is not expected to send much, and never sends fragments.
 const FRAGMENTING_MAX: usize = 32;
+/// The connections that are read in one turn. Their users then send again while they are still in the cache of the CPU, and the
+/// replica works on that while the next ones are read.
+pub const READ_IN_A_TURN_MAX: usize = 64;
 
 /// The connections, each with the socket that it uses.
 pub struct Lines {
@@ -35,6 +38,10 @@ pub struct Lines {
     connections: Connections<Line>,
     /// The connection for which the last datagram came, if it has not been looked at since.
     current: Option<usize>,
+    /// The number of connections that were read in this turn.
+    read: usize,
+    /// What has to wait for the next turns, with its socket.
+    unread: VecDeque<(usize, Received)>,
     /// The connection of each call that has not ended.
     calls: HashMap<u64, usize>,
     paths: Paths,
@@ -61,6 +68,8 @@ impl Lines {
             began_at: now,
             connections: Connections::new(quic),
             current: None,
+            read: 0,
+            unread: VecDeque::new(),
             calls: HashMap::new(),
             paths,
             responses: VecDeque::new(),
@@ -75,14 +84,36 @@ impl Lines {
         self.now = now;
     }
 
-    /// Takes in datagrams that came to this socket.
-    pub fn receive(&mut self, socket: usize, mut received: Received) {
-        while let Some(datagram) = received.take() {
-            match self.connections.receive(self.now, &received, datagram) {
+    /// Takes in datagrams that came to this socket, or keeps them for a later turn.
+    pub fn receive(&mut self, socket: usize, received: Received) {
+        self.unread.push_back((socket, received));
+        self.read_on();
+    }
+
+    /// Whether datagrams are kept. Until they are read, further ones should stay in their sockets, which limit them.
+    pub fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    fn read_on(&mut self) {
+        while let Some((socket, mut received)) = self.unread.pop_front() {
+            self.read_from(socket, &mut received);
+            if !received.bytes.is_empty() {
+                return self.unread.push_front((socket, received));
+            }
+        }
+    }
+
+    fn read_from(&mut self, socket: usize, received: &mut Received) {
+        while self.read < READ_IN_A_TURN_MAX
+            && let Some(datagram) = received.take()
+        {
+            match self.connections.receive(self.now, received, datagram) {
                 Came::For(at) if self.current == Some(at) => {}
                 Came::For(at) => {
                     self.leave_current();
                     self.current = Some(at);
+                    self.read += 1;
                 }
                 Came::Answer(transmit, contents) if self.responses.len() < RESPONSES_MAX => {
                     self.responses.push_back((socket, transmit, contents));
@@ -188,7 +219,19 @@ impl Lines {
 
     /// Does everything that follows from what was received and from the time.
     pub fn process(&mut self) {
+        self.read_on();
+        self.read = 0;
         self.leave_current();
+        // What seems overdue may be among the datagrams that are kept.
+        if !self.has_unread() {
+            self.handle_timeouts();
+        }
+        while let Some(at) = self.connections.next_event() {
+            self.drive(at);
+        }
+    }
+
+    fn handle_timeouts(&mut self) {
         while let Some(alarm) = self.alarms.first_entry()
             && alarm.key().0 <= self.now
         {
@@ -198,9 +241,6 @@ impl Lines {
         }
         while let Some(at) = self.connections.next_expired(self.now) {
             self.expire(at);
-        }
-        while let Some(at) = self.connections.next_event() {
-            self.drive(at);
         }
     }
 
@@ -225,7 +265,7 @@ impl Lines {
 
     /// Whether there is something to do at once.
     pub fn is_busy(&self) -> bool {
-        self.connections.has_events()
+        self.has_unread() || self.connections.has_events()
     }
 
     /// Whether [`Lines::transmit`] may return something.
@@ -236,7 +276,8 @@ impl Lines {
     /// When the next turn is due, even if nothing arrives.
     pub fn deadline(&self) -> Option<Instant> {
         let alarm = self.alarms.first_key_value().map(|((at, _), _)| *at);
-        [self.connections.deadline(), alarm]
+        let unread = self.has_unread().then_some(self.now);
+        [self.connections.deadline(), alarm, unread]
             .into_iter()
             .flatten()
             .min()

@@ -107,24 +107,23 @@ impl Turning {
             clients.take_spare();
             self.spare_at = now + SPARE_EVERY;
         }
-        let lines = &mut self.lines;
-        self.sockets.receive(TURN_BYTES_MAX, |socket, received| {
-            lines.receive(socket, received);
-        })?;
+        if !self.lines.has_unread() {
+            let take = |socket, received| self.lines.receive(socket, received);
+            self.sockets.receive(TURN_BYTES_MAX, take)?;
+        }
         for address in self.sockets.take_refusals() {
             self.lines.refused(address);
         }
+        self.lines.packets_max = self.sockets.packets_max();
         self.orders.take(&mut self.taken);
         for call in self.taken.calls.drain(..) {
             let socket = self.sockets.of(&call.to, |socket| self.lines.uses(socket));
-            self.lines.packets_max = self.sockets.packets_max();
             self.lines.call(call, socket);
         }
         for call in self.taken.hang_ups.drain(..) {
             self.lines.hang_up(call);
         }
         self.lines.process();
-        self.lines.packets_max = self.sockets.packets_max();
         // What found no room the last time comes first.
         self.sockets.flush();
         let mut bytes = 0;

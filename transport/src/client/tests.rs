@@ -1,6 +1,7 @@
 //! Many clients that return at once, on a network without sockets and a clock.
 
 mod absence;
+mod crowd;
 mod heavy;
 mod idle;
 mod restless;

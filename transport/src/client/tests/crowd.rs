@@ -1,0 +1,65 @@
+//! Replies for more connections than one turn reads.
+
+use std::time::Duration;
+
+use synod_engine::wire::client::ReplicaStatus;
+use tokio::sync::oneshot::Receiver;
+
+use super::{REPLICA, World};
+use crate::client::lines::READ_IN_A_TURN_MAX;
+
+const CLIENTS: usize = 3 * READ_IN_A_TURN_MAX + 5;
+const DELAY: Duration = Duration::from_micros(50);
+
+/// Every client has asked something, and all answers arrive with the next turn.
+fn answered() -> (World, Vec<Receiver<ReplicaStatus>>) {
+    let mut world = World::new(CLIENTS, DELAY);
+    let quiet_at = world.until_connected(CLIENTS) + Duration::from_millis(200);
+    world.run_until(|world| world.now >= quiet_at && world.datagrams.is_empty());
+    let ask = |at| {
+        world
+            .clients
+            .clients(at)
+            .change(|core| core.ask_status(REPLICA))
+    };
+    let asking = (0..CLIENTS).map(|at| ask(at).expect("it is connected"));
+    let asking = asking.collect();
+    world.turn_of_clients();
+    world.now += DELAY;
+    world.turn_of_replica();
+    world.now = world.busy_until + DELAY;
+    (world, asking)
+}
+
+/// The number of clients that are still waiting after each of four turns.
+fn turns(world: &mut World, mut asking: Vec<Receiver<ReplicaStatus>>) -> [usize; 4] {
+    std::array::from_fn(|_| {
+        world.turn_of_clients();
+        asking.retain_mut(|answer| answer.try_recv().is_err());
+        let is_due = world.clients.deadline() <= world.origin + world.now;
+        assert!(is_due || asking.is_empty(), "the rest would be forgotten");
+        asking.len()
+    })
+}
+
+#[test]
+fn the_first_clients_have_their_answers_before_the_others_are_read() {
+    let (mut world, asking) = answered();
+    let waiting = turns(&mut world, asking);
+    let max = READ_IN_A_TURN_MAX;
+    assert_eq!(waiting, [2 * max + 5, max + 5, 5, 0]);
+}
+
+/// The process was stopped for a second, so the timeouts of all connections have passed.
+#[test]
+fn nothing_is_sent_again_whose_answer_only_waits_to_be_read() {
+    let (mut world, asking) = answered();
+    world.now += Duration::from_secs(1);
+    let before = world.carried;
+    assert_eq!(turns(&mut world, asking)[3], 0);
+    let sent = world.carried - before;
+    assert!(
+        sent <= CLIENTS as u64,
+        "{sent} packets, more than an acknowledgement each"
+    );
+}
