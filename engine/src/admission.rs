@@ -299,7 +299,7 @@ impl Admission {
         now: Time,
         client: ClientId,
         token: u64,
-        sessions: &Sessions,
+        sessions: &mut Sessions,
     ) -> OpenVerdict {
         match self.opening.get(&token) {
             Some(waiting) if *waiting == client => return OpenVerdict::UnderWay,

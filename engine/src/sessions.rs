@@ -44,6 +44,9 @@ pub const REPLY_BYTES_MAX: usize = 256 << 20;
 pub struct Sessions {
     table: HashMap<SessionId, Session>,
     ranks: Ranks,
+    /// Some sessions were active since they were ranked. The order is rarely needed, and to keep it would move a session in a
+    /// tree for each request, so it is brought up to date on demand.
+    has_outdated_ranks: bool,
     reply_bytes: usize,
     /// The sessions sorted by the slot in which they were last active, as of some moment. Sessions that were active
     /// since then come later than all that were not.
@@ -87,6 +90,8 @@ struct Session {
     acknowledged: CommandNumber,
     /// The slot in which this session was last active. The longest idle one is evicted first.
     active: Slot,
+    /// The rank under which it is still listed, if it was active since.
+    outdated_rank: Option<Rank>,
     /// Encoded replies to commands that the client has not acknowledged yet, in order.
     replies: VecDeque<CachedFrame>,
     reply_bytes: usize,
@@ -213,8 +218,21 @@ impl Sessions {
     }
 
     /// The sessions of which one has to go if `opener` opens another one, in this order.
-    pub fn candidates(&self, opener: Owner, after: Option<Rank>) -> impl Iterator<Item = Rank> {
+    pub fn candidates(&mut self, opener: Owner, after: Option<Rank>) -> impl Iterator<Item = Rank> {
+        self.update_ranks();
         self.ranks.of(self.ranks.largest_owner(opener), after)
+    }
+
+    /// Takes one pass over the table if any session was active since the last time.
+    fn update_ranks(&mut self) {
+        if !std::mem::take(&mut self.has_outdated_ranks) {
+            return;
+        }
+        for (id, session) in &mut self.table {
+            if let Some(before) = session.outdated_rank.take() {
+                self.ranks.replace(before, session.rank(*id));
+            }
+        }
     }
 
     /// Whether another owner has more sessions than `opener`, and therefore has to make room for it.
@@ -256,13 +274,12 @@ impl Sessions {
             return ApplyOutcome::Skipped;
         }
         session.save_to(&mut self.walk, id);
-        let before = session.rank(id);
+        session.outdated_rank = Some(session.listed_rank(id));
+        self.has_outdated_ranks = true;
         session.active = slot;
         let cached = session.reply_bytes;
         let applied = session.execute(request, machine, scratch, &mut self.counters);
         self.reply_bytes = self.reply_bytes + session.reply_bytes - cached;
-        let after = session.rank(id);
-        self.ranks.replace(before, after);
         if self.reply_bytes > REPLY_BYTES_MAX {
             self.bound_replies(slot);
         }
@@ -333,6 +350,7 @@ impl Sessions {
             last: CommandNumber(0),
             acknowledged: CommandNumber(0),
             active: slot,
+            outdated_rank: None,
             replies: VecDeque::new(),
             reply_bytes: 0,
             stamp: self.walk.stamp(),
@@ -358,7 +376,7 @@ impl Sessions {
 
     fn remove(&mut self, id: SessionId) {
         let mut session = self.table.remove(&id).expect("only open ones are removed");
-        self.ranks.remove(session.rank(id));
+        self.ranks.remove(session.listed_rank(id));
         session.save_to(&mut self.walk, id);
         self.reply_bytes -= session.reply_bytes;
     }
@@ -369,6 +387,7 @@ impl Default for Sessions {
         Sessions {
             table: HashMap::new(),
             ranks: Ranks::default(),
+            has_outdated_ranks: false,
             reply_bytes: 0,
             longest_idle: VecDeque::new(),
             walk: SnapshotWalk::new(0),
@@ -385,6 +404,10 @@ pub fn session_id(slot: Slot, index: usize) -> SessionId {
 impl Session {
     fn rank(&self, session: SessionId) -> Rank {
         Rank::new(self.owner, self.last, self.active, session)
+    }
+
+    fn listed_rank(&self, session: SessionId) -> Rank {
+        self.outdated_rank.unwrap_or_else(|| self.rank(session))
     }
 
     /// Executes the part of a request that is next, and caches the replies.

@@ -64,7 +64,7 @@ impl Lone {
     fn take(&mut self, client: ClientId, message: ClientMessage) {
         match message {
             ClientMessage::Open { token } => {
-                let sessions = &self.sessions;
+                let sessions = &mut self.sessions;
                 let verdict = self.admission.open(Time(0), client, token, sessions);
                 assert_eq!(verdict, OpenVerdict::New, "there is room for all");
                 let owner = Owner::UNNAMED;

@@ -41,7 +41,7 @@ impl Evictions {
         &mut self,
         now: Time,
         opener: Owner,
-        sessions: &Sessions,
+        sessions: &mut Sessions,
         is_connected: impl Fn(SessionId) -> bool,
     ) -> Option<Rank> {
         let since = *self.since.get_or_insert(now);

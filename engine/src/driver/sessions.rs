@@ -42,7 +42,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         let verdict = if self.replica.has_room_for(REQUEST_HEADER_BYTES) {
             self.admission
-                .open(now, client, token, &self.state.sessions)
+                .open(now, client, token, &mut self.state.sessions)
         } else {
             OpenVerdict::Refused
         };

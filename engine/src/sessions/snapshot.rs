@@ -16,7 +16,8 @@ pub(super) type Walk = SnapshotWalk<Rev<IntoIter<SessionId>>>;
 impl Sessions {
     /// Begins a snapshot of the current table. This takes one pass over at most [`SESSIONS_MAX`] ids.
     pub fn begin_snapshot(&mut self) {
-        // Sorted, because the bytes must not depend on the order of a hash map.
+        // Sorted, because the bytes must not depend on the order of a hash map, nor on when this replica last needed the ranks.
+        self.update_ranks();
         let ids: Vec<SessionId> = self.ranks.iter().map(|rank| rank.session).collect();
         self.walk.begin(ids.into_iter().rev());
     }
@@ -101,6 +102,7 @@ impl Session {
             last: CommandNumber(from.get_u64_le()),
             acknowledged: CommandNumber(from.get_u64_le()),
             active: Slot(from.get_u64_le()),
+            outdated_rank: None,
             replies: VecDeque::new(),
             reply_bytes: 0,
             stamp: Stamp::default(),

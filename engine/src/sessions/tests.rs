@@ -190,11 +190,38 @@ fn recount(sessions: &Sessions) {
             .map(|cached| cached.frame.len())
             .sum();
         assert_eq!(session.reply_bytes, bytes);
-        assert!(sessions.ranks.contains(&session.rank(*id)));
+        assert!(sessions.ranks.contains(&session.listed_rank(*id)));
         all += bytes;
     }
     assert_eq!(sessions.reply_bytes, all);
     assert_eq!(sessions.ranks.len(), sessions.len());
+}
+
+/// A leader asks for the order now and then, and its followers never do.
+#[test]
+fn snapshots_and_evictions_do_not_depend_on_when_the_order_was_last_needed() {
+    let outcome = |is_asked: bool| {
+        let mut fixture = Fixture::new();
+        let ids = [(); 4].map(|()| fixture.open());
+        for (at, first) in [(2, 1), (0, 1), (3, 1), (2, 2)] {
+            fixture.apply(&request(ids[at], first, first, 1));
+            if is_asked {
+                fixture.sessions.update_ranks();
+            }
+        }
+        let sessions = &mut fixture.sessions;
+        sessions.remove(ids[3]);
+        recount(sessions);
+        let mut other = sessions.clone();
+        let order = other.candidates(Owner::UNNAMED, None);
+        let order: Vec<SessionId> = order.map(|rank| rank.session).collect();
+        assert_eq!(order, [ids[1], ids[0], ids[2]]);
+        let mut snapshot = BytesMut::new();
+        sessions.begin_snapshot();
+        while sessions.write_snapshot(1, &mut snapshot) {}
+        snapshot
+    };
+    assert_eq!(outcome(true), outcome(false));
 }
 
 fn first_of(frame: &Bytes) -> u64 {

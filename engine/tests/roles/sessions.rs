@@ -286,13 +286,15 @@ fn little_used_sessions_go_before_much_used_ones_and_the_longest_idle_of_each_fi
     for (session, commands) in [(3, 1), (0, 1), (1, LITTLE_COMMANDS), (4, LITTLE_COMMANDS)] {
         fixture.apply(all[session], 1, &vec![0; commands as usize]);
     }
-    let candidates = |after| fixture.sessions.candidates(Owner::UNNAMED, after);
-    let order: Vec<SessionId> = candidates(None).map(|rank| rank.session).collect();
+    let sessions = &mut fixture.sessions;
+    let ranks: Vec<Rank> = sessions.candidates(Owner::UNNAMED, None).collect();
+    let order: Vec<SessionId> = ranks.iter().map(|rank| rank.session).collect();
     assert_eq!(order, [2, 5, 3, 0, 1, 4].map(|at| all[at]));
     // A search goes on where it ended.
-    let third = candidates(None).nth(2);
-    let rest: Vec<SessionId> = candidates(third).map(|rank| rank.session).collect();
-    assert_eq!(rest, order[3..]);
+    let rest: Vec<Rank> = sessions
+        .candidates(Owner::UNNAMED, Some(ranks[2]))
+        .collect();
+    assert_eq!(rest, ranks[3..]);
 }
 
 #[test]

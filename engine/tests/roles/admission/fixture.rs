@@ -59,7 +59,8 @@ impl Fixture {
     }
 
     pub fn open(&mut self, token: u64, client: ClientId) -> OpenVerdict {
-        self.admission.open(self.now, client, token, &self.sessions)
+        self.admission
+            .open(self.now, client, token, &mut self.sessions)
     }
 
     /// Another leader makes room.

@@ -93,13 +93,13 @@ fn a_new_leader_gives_the_clients_time_to_come() {
     }
     fixture.now = fixture.now.plus(10 * ABSENCE_NS);
     let mut successor = Admission::default();
-    let mut open = |now, token| successor.open(now, ClientId(7), token, &fixture.sessions);
+    let mut open = |now, token| successor.open(now, ClientId(7), token, &mut fixture.sessions);
     assert_eq!(open(fixture.now, 1), OpenVerdict::Refused);
     let later = fixture.now.plus(ABSENCE_NS);
     // Its search of this turn is over.
     assert_eq!(open(later, 1), OpenVerdict::Refused);
     successor.end_turn(later, 0, &fixture.sessions);
-    let verdict = successor.open(later, ClientId(7), 1, &fixture.sessions);
+    let verdict = successor.open(later, ClientId(7), 1, &mut fixture.sessions);
     assert!(matches!(verdict, OpenVerdict::InsteadOf(_)), "{verdict:?}");
 }
 

@@ -198,7 +198,7 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
             Reason::NotLeader
         } else {
             let has_room = self.has_room_for(REQUEST_HEADER_BYTES);
-            let sessions = &self.state.sessions;
+            let sessions = &mut self.state.sessions;
             match has_room.then(|| self.admission.open(now, client, token, sessions)) {
                 Some(OpenVerdict::New) => {
                     self.batcher.push(&Entry::Open { token, owner });

@@ -17,7 +17,7 @@ pub const BUGS: &[Bug] = &[
         &[edit(
             SESSIONS,
             "Some(_) => { «self.remove(id);» self.counters.sessions_evicted += 1;",
-            "let last = self.ranks.iter().last().map_or(id, |rank| rank.session); self.remove(last);",
+            "self.update_ranks(); let last = self.ranks.iter().last().map_or(id, |rank| rank.session); self.remove(last);",
         )],
     ),
     Bug::seen(
@@ -87,6 +87,7 @@ pub const BUGS: &[Bug] = &[
                      last: CommandNumber(request.first.0.saturating_sub(1)), \
                      acknowledged: request.acknowledged, \
                      active: slot, \
+                     outdated_rank: None, \
                      replies: VecDeque::new(), \
                      reply_bytes: 0, \
                      stamp: self.walk.stamp(), \
