@@ -50,6 +50,11 @@ impl Batcher {
         self.bytes
     }
 
+    /// The least that the next batch has. What waits for the turn of its session does not count.
+    pub fn next_bytes(&self) -> usize {
+        self.closed.front().map_or(self.open.len(), Bytes::len)
+    }
+
     /// Whether as much is waiting as a batch should have.
     pub fn is_full(&self) -> bool {
         self.bytes >= self.aim_bytes

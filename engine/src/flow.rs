@@ -4,9 +4,13 @@
 //! that is always full, every latency contains some waiting, and the limit would grow with what it allows. So if even
 //! the shortest latency of such a path has grown, it is drained, like those of BBR (draft-ietf-ccwg-bbr, ProbeRTT).
 
-use crate::config::Timers;
+use crate::config::Config;
 use crate::ids::Time;
 
+/// Slots that may be in flight however short the path is: one is written to disk while the next one travels.
+const IN_FLIGHT_MIN: u64 = 2;
+/// From this length on, the bytes of a value cost more than its slot does.
+pub const LONG_VALUE_BYTES: usize = 128 << 10;
 /// The path gets so much more than it needs, or as much again if that is more. That shows whether it could take more, and is
 /// how long a value waits on a path that is full.
 const SPARE_NS: u64 = 50_000_000;
@@ -133,10 +137,15 @@ impl Flow {
         Some(usize::try_from(bytes).unwrap_or(usize::MAX))
     }
 
-    /// How many slots may be under way: one for each interval between slots within the shortest latency.
-    pub fn window_slots(&self, timers: &Timers, (min, max): (u64, u64)) -> u64 {
-        let slots = self.latency.shortest_ns() / timers.slot_pace_ns.max(1);
-        slots.clamp(min.min(max), max)
+    /// How many slots may be under way if the next one has `bytes`: one for each interval between slots within the shortest
+    /// latency, so that short values grow.
+    pub fn window_slots(&self, bytes: usize, config: &Config) -> u64 {
+        let max = config.limits.window_slots_max;
+        if bytes >= LONG_VALUE_BYTES {
+            return max;
+        }
+        let slots = self.latency.shortest_ns() / config.timers.slot_pace_ns.max(1);
+        slots.clamp(IN_FLIGHT_MIN.min(max), max)
     }
 }
 

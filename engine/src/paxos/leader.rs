@@ -14,8 +14,6 @@ use crate::paxos::slots::Slots;
 use crate::paxos::thrift::Thrift;
 use crate::quorum::Tally;
 
-/// Slots that may be in flight however short the path is: one is written to disk while the next one travels.
-const IN_FLIGHT_MIN: u64 = 2;
 /// A batch has at most this part of what may be in flight, so that several are, and each arrives soon.
 const BATCHES_IN_FLIGHT: usize = 4;
 /// Admitted requests wait about this long at most before they are proposed, once the rate is known.
@@ -168,8 +166,12 @@ impl Leader {
     /// immediately and grow while they wait, so that throughput comes from batch size and not from depth
     /// (hashicorp/raft#541). The depth follows the length of the path, and the bytes in flight follow its rate.
     pub fn has_room(&self, config: &Config) -> bool {
-        let range = (IN_FLIGHT_MIN, config.limits.window_slots_max);
-        let slots = self.flow.window_slots(&config.timers, range);
+        self.has_room_for(0, config)
+    }
+
+    /// The same for a value of this length. A long one has no need to grow, and only waits for room in bytes.
+    pub fn has_room_for(&self, bytes: usize, config: &Config) -> bool {
+        let slots = self.flow.window_slots(bytes, config);
         let bytes_max = config.limits.window_bytes_max;
         self.change.is_none()
             && self.in_flight_slots() < slots

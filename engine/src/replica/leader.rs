@@ -222,7 +222,7 @@ impl Replica {
                 }
                 return;
             }
-            if !leader.has_room(&self.config) {
+            if !leader.has_room_for(self.batcher.next_bytes(), &self.config) {
                 if self.batcher.bytes() > 0 {
                     leader.note_full(now);
                 }

@@ -3,9 +3,12 @@
 use bytes::BytesMut;
 use proptest::prelude::*;
 use synod_engine::batch::{Batcher, check};
+use synod_engine::flow::LONG_VALUE_BYTES;
+use synod_engine::ids::SessionId;
+use synod_engine::replica::Input;
 use synod_engine::wire::client::{REQUEST_HEADER_BYTES, Request, runs};
 
-use super::one::request;
+use super::one::{One, accepted, config, request};
 
 const BATCH_BYTES_MAX: usize = 1_000;
 
@@ -46,6 +49,30 @@ fn what_is_forgotten_is_not_proposed() {
         batcher.take().map(|value| value.len()),
         Some(500 + REQUEST_HEADER_BYTES)
     );
+}
+
+#[test]
+fn a_batch_that_has_grown_long_does_not_wait_for_the_slots_before_it() {
+    const BYTES: usize = 8 << 10;
+    let (mut one, own) = One::established(config(3));
+    let mut sessions = (1..).map(SessionId);
+    let mut submit = |one: &mut One| {
+        let session = sessions.next().expect("they do not end");
+        let request = request(BYTES - REQUEST_HEADER_BYTES);
+        one.step(Input::Entry(Request { session, ..request }.into()));
+        one.replica.in_flight_slots()
+    };
+    // The path shows that it takes megabytes.
+    for slot in 2..500 {
+        submit(&mut one);
+        one.receive(2, accepted(own, slot));
+    }
+    assert_eq!([submit(&mut one), submit(&mut one)], [1, 2]);
+    for _ in 1..LONG_VALUE_BYTES / BYTES {
+        assert_eq!(submit(&mut one), 2);
+    }
+    assert_eq!(submit(&mut one), 3);
+    assert_eq!(submit(&mut one), 3, "the next one is short again");
 }
 
 proptest! {
