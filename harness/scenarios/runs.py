@@ -1,4 +1,4 @@
-"""Runs of `synod` for targets.py, and the figures of their results."""
+"""Runs of `synod` for targets.py and pairs.py, and the figures of their results."""
 
 import concurrent.futures
 import contextlib
