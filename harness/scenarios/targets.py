@@ -29,6 +29,7 @@ TLS = ("raft-rs", "tls")
 ETCD = ("etcd", None)
 # The key-value store, whose values have 100 bytes.
 STORE = ["--state-machine", "kv", "--payload", 100]
+MISBEHAVIOURS = ("slow-clients", "connect-storm", "flood")
 
 
 def against_rafts(network, payload, least):
@@ -311,7 +312,7 @@ def bad_clients(runs):
     still by itself (docs/measure.md), which would hide what they do. The bad clients need the same cores, so as a control they also
     do it to the replica of another cluster."""
     load, times = ["--clients", 256, "--rate", 500], {"seconds": 5, "warmup": 1}
-    found = {action: ([], []) for action in ("slow-clients", "connect-storm", "flood")}
+    found = {action: ([], []) for action in MISBEHAVIOURS}
     undisturbed = []
     for _ in range(runs.arguments.repeat):
         undisturbed.append(runs.run(load, **times))
@@ -325,6 +326,18 @@ def bad_clients(runs):
         figures[f"{action}: p99 / undisturbed"] = at_most(1.5, median(here, p99) / calm)
         figures[f"{action}: if it is aimed elsewhere"] = {"value": round(median(elsewhere, p99) / calm, 3)}
     return figures
+
+
+def bad_clients_at_peak(runs):
+    """The same beside 256 clients with connections of their own that send as fast as they are answered."""
+    found = {action: [] for action in (None, *MISBEHAVIOURS)}
+    for _ in range(runs.arguments.repeat):
+        for action, results in found.items():
+            fault = ["--fault", f"{action} leader at 100ms for 2800ms"] if action else []
+            results.append(runs.run([*own_connections(256, 256), *fault], seconds=3, warmup=1))
+    calm = median(found.pop(None), p99)
+    ratios = {f"{action}: p99 / undisturbed": at_most(1.5, median(results, p99) / calm) for action, results in found.items()}
+    return {"undisturbed p99, ms": {"value": round(calm / 1000, 3)}, **ratios}
 
 
 def held(runs):
@@ -390,6 +403,7 @@ ROWS = [
     ("probes", "loopback, probes of the packet size", 1, probes),
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
     ("bad-clients", "loopback, clients that misbehave", 5, bad_clients),
+    ("bad-at-peak", "loopback, clients that misbehave, at full load", 2, bad_clients_at_peak),
     ("held", "loopback, 10,000 connections for ten minutes", 11, held),
     ("returns", "loopback, hundreds of clients come back at once", 6, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
