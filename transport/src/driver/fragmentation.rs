@@ -23,6 +23,8 @@ const LOST_PERCENT_MAX: u64 = 2;
 /// How long packets then remain small. It doubles each time, so that a bad path is rarely tried.
 const PAUSE_FIRST: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
+/// A path that has carried fragments for so long is a good one again, and its next pause is the first.
+const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
 /// Of one connection whose search for a packet size goes beyond what its path may carry.
 pub struct Fragmentation {
@@ -31,6 +33,8 @@ pub struct Fragmentation {
     from_bytes_per_s: u64,
     /// The size of fragments at most, while there are any.
     fragment_bytes: Option<usize>,
+    /// When they last began.
+    began_at: Instant,
     /// The time of the last look, the bytes lost until then, and those sent since.
     looked_at: Instant,
     lost_bytes: u64,
@@ -64,6 +68,7 @@ impl Fragmentation {
             datagram_bytes_max: usize::from(datagram_bytes_max),
             from_bytes_per_s,
             fragment_bytes: None,
+            began_at: now,
             looked_at: now,
             lost_bytes: 0,
             sent_bytes: 0,
@@ -129,6 +134,9 @@ impl Fragmentation {
         if self.fragment_bytes.is_some() {
             if 100 * lost > LOST_PERCENT_MAX * sent {
                 self.fragment_bytes = None;
+                if now >= self.began_at + FORGIVEN_AFTER {
+                    self.pause = PAUSE_FIRST;
+                }
                 self.paused_until = now + self.pause;
                 self.pause = (2 * self.pause).min(PAUSE_MAX);
                 quic.path_changed(now);
@@ -143,6 +151,7 @@ impl Fragmentation {
             let confirmed = Some(quic.current_mtu()).filter(|mtu| *mtu > MTU_MIN);
             let bytes = confirmed.map_or(usize::MAX, usize::from);
             self.fragment_bytes = Some(bytes.min(self.datagram_bytes_max));
+            self.began_at = now;
             quic.path_changed(now);
         }
     }

@@ -82,6 +82,22 @@ fn packets_are_small_while_the_path_loses_some_and_grow_again_afterwards() {
     expect_nothing_is_missing(world);
 }
 
+/// Links last for months, and a loss now and then must not add up to pauses of minutes.
+#[test]
+fn losses_of_long_ago_do_not_lengthen_the_pause() {
+    let mut world = linked(1_472, Limits::default());
+    assert!(stream(&mut world, HEAVY, SECOND) > 0);
+    for _ in 0..2 {
+        world.path.lost_percent = 1;
+        stream(&mut world, HEAVY, SECOND);
+        world.path.lost_percent = 0;
+        assert_eq!(stream(&mut world, HEAVY, SECOND / 2), 0);
+        assert!(stream(&mut world, HEAVY, 2 * SECOND) > 0);
+        world.run(60 * SECOND, false);
+    }
+    expect_nothing_is_missing(world);
+}
+
 #[test]
 fn a_path_that_begins_to_reorder_or_shrinks_stops_no_frame() {
     let changes: [fn(&mut World); 2] = [
