@@ -264,6 +264,11 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         &mut self.network
     }
 
+    /// The WAL, to be set up before the first turn.
+    pub fn wal_mut(&mut self) -> &mut W {
+        &mut self.wal
+    }
+
     /// Ends the loop and returns disk, network and snapshots, so that they can be closed.
     pub fn into_parts(self) -> (W, N, S) {
         (self.wal, self.network, self.snapshots.store)

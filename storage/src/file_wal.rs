@@ -130,6 +130,14 @@ impl FileWal {
         Ok(clean_stop::write(&self.plain, &self.identity, last).is_ok())
     }
 
+    /// Promises that only this thread uses, finishes and drops the WAL from now on. In return, the disk does not wake the thread unless
+    /// it waits for [`FileWal::event_fd`]. What [`Wal::durable`] has returned may then never set that event.
+    ///
+    /// Fails before Linux 6.1 or while writes are under way, and then everything remains as it was.
+    pub fn bind_to_thread(&mut self) -> io::Result<()> {
+        self.core.backend_mut().bind_to_thread()
+    }
+
     /// Becomes readable when [`Wal::durable`] or [`Wal::take_read`] may have new results.
     pub fn event_fd(&self) -> BorrowedFd<'_> {
         self.signal.as_fd()

@@ -20,6 +20,9 @@ use crate::idle_spin::{IdleSpin, Spinning};
 
 /// A replica whose links need this loop.
 pub trait DirectNode: Node {
+    /// Called first. Everything else happens on the same thread, until the replica is closed or dropped there.
+    fn bind_to_thread(&mut self);
+
     /// Appends what has arrived to `arrivals`. Fails if nothing will ever arrive again.
     fn receive(&mut self, is_readable: bool, arrivals: &mut Vec<Arrival>) -> anyhow::Result<()>;
 
@@ -73,18 +76,16 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
         let mut running = Running::start(self)?;
         tokio::select! {
-            ended = &mut running.ended => return running.result(ended).map(drop),
+            ended = &mut running.ended => return running.result(ended),
             () = stop => running.stop(RETIRE),
         }
         let ended = (&mut running.ended).await;
-        let node = running.result(ended)?;
-        // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
-        node.close().await;
-        Ok(())
+        running.result(ended)
     }
 
     /// Runs until the replica has retired after something is written to `stop`, or until it fails.
-    fn turns(&mut self, stop: &OwnedFd) -> anyhow::Result<()> {
+    fn turns(mut self, stop: &OwnedFd) -> anyhow::Result<()> {
+        self.node.bind_to_thread();
         let mut arrivals = Vec::new();
         let mut woken = Woken {
             by_datagrams: true,
@@ -107,13 +108,15 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
             }
             #[cfg(feature = "slowdown")]
             slowdown.pause();
-            if let Some(spinning) = self.idle_spin.start(self.clock.now()) {
-                self.spin(spinning);
-            }
+            let spinning = self.idle_spin.start(self.clock.now());
+            let has_news = spinning.is_some_and(|spinning| self.spin(spinning));
             if end_at.is_some_and(|at| self.node.has_retired() || Instant::now() >= at) {
+                // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
+                let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+                runtime.block_on(self.node.close());
                 return Ok(());
             }
-            woken = self.sleep(stop)?;
+            woken = self.sleep(stop, has_news)?;
             if woken.to_stop {
                 let mut how = [0; 8];
                 let _ = rustix::io::read(stop, &mut how);
@@ -127,14 +130,23 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
         }
     }
 
-    /// Stays awake for a moment, until there is news or somebody else wants the core.
-    fn spin(&mut self, mut spinning: Spinning) {
-        while !self.node.has_news() && !self.node.has_datagrams() && spinning.goes_on() {}
+    /// Stays awake for a moment, until there is news or somebody else wants the core. Returns whether the disk has news that needs a
+    /// turn: it may have been taken before its event was set.
+    fn spin(&mut self, mut spinning: Spinning) -> bool {
+        loop {
+            let has_news = self.node.has_news();
+            if has_news || self.node.has_datagrams() || !spinning.goes_on() {
+                return has_news && self.node.awaits_disk();
+            }
+        }
     }
 
-    /// Sleeps until there is something to do.
-    fn sleep(&mut self, stop: &OwnedFd) -> anyhow::Result<Woken> {
-        let until = self.clock.instant_at(self.node.deadline());
+    /// Sleeps until there is something to do. If it `has_news`, it only looks for what else there is.
+    fn sleep(&mut self, stop: &OwnedFd, has_news: bool) -> anyhow::Result<Woken> {
+        let until = match has_news {
+            true => Instant::now(),
+            false => self.clock.instant_at(self.node.deadline()),
+        };
         // To be woken costs more than what a leader has to do when its own disk is the first to have finished.
         let awaits_disk = self.node.awaits_disk();
         let disk = awaits_disk.then(|| self.wal_event.as_fd());
@@ -147,7 +159,7 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
         }
         Ok(Woken {
             by_datagrams: woken.by_datagrams,
-            otherwise: wal_event,
+            otherwise: wal_event || has_news,
             to_stop: stop,
         })
     }
@@ -162,23 +174,22 @@ struct Woken {
     to_stop: bool,
 }
 
-/// The thread of a loop. It returns the replica when it ends.
-struct Running<N> {
+/// The thread of a loop.
+struct Running {
     stop: Arc<OwnedFd>,
-    ended: oneshot::Receiver<anyhow::Result<N>>,
+    ended: oneshot::Receiver<anyhow::Result<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl<N: DirectNode + Send + 'static> Running<N> {
-    fn start(mut turning: DirectLoop<N>) -> anyhow::Result<Running<N>> {
+impl Running {
+    fn start(turning: DirectLoop<impl DirectNode + Send + 'static>) -> anyhow::Result<Running> {
         let stop = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let stop = Arc::new(stop);
         let stopped = Arc::clone(&stop);
         let (ending, ended) = oneshot::channel();
         let body = move || {
-            let result = turning.turns(&stopped);
-            // Nobody wants the replica back if the future was dropped.
-            let _ = ending.send(result.map(|()| turning.node));
+            // Nobody wants to know if the future was dropped.
+            let _ = ending.send(turning.turns(&stopped));
         };
         let thread = std::thread::Builder::new().name("replica".into());
         let thread = thread.spawn(body).context("no thread for the replica")?;
@@ -188,9 +199,7 @@ impl<N: DirectNode + Send + 'static> Running<N> {
             thread: Some(thread),
         })
     }
-}
 
-impl<N> Running<N> {
     fn stop(&self, how: u64) {
         // The only possible failure is harmless: a counter at its maximum is readable as well.
         let _ = rustix::io::write(&*self.stop, &how.to_ne_bytes());
@@ -199,8 +208,8 @@ impl<N> Running<N> {
     /// What the thread has said. If it has panicked, so does this.
     fn result(
         &mut self,
-        ended: Result<anyhow::Result<N>, oneshot::error::RecvError>,
-    ) -> anyhow::Result<N> {
+        ended: Result<anyhow::Result<()>, oneshot::error::RecvError>,
+    ) -> anyhow::Result<()> {
         let thread = self.thread.take().expect("it ends once");
         if let Err(panic) = thread.join() {
             std::panic::resume_unwind(panic);
@@ -209,7 +218,7 @@ impl<N> Running<N> {
     }
 }
 
-impl<N> Drop for Running<N> {
+impl Drop for Running {
     /// Port and data directory are free afterwards.
     fn drop(&mut self) {
         self.stop(END);
@@ -237,6 +246,9 @@ mod tests {
         socket: OwnedFd,
         turns: Arc<AtomicU64>,
         sends: Arc<AtomicU64>,
+        /// How often its disk has news, of which no event tells.
+        news: u64,
+        awaits_disk: bool,
     }
 
     impl Node for Counting {
@@ -251,13 +263,15 @@ mod tests {
         }
 
         fn has_news(&mut self) -> bool {
-            false
+            self.turns.load(SeqCst) <= self.news
         }
 
         async fn close(self) {}
     }
 
     impl DirectNode for Counting {
+        fn bind_to_thread(&mut self) {}
+
         fn receive(
             &mut self,
             is_readable: bool,
@@ -276,12 +290,13 @@ mod tests {
 
         fn sleep(
             &mut self,
-            _until: Instant,
+            until: Instant,
             [stop, _]: [Option<BorrowedFd<'_>>; 2],
         ) -> io::Result<synod_transport::Woken> {
             let sources = [self.socket.as_fd(), stop.expect("it is always watched")];
             let mut sources = sources.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
-            poll(&mut sources, None)?;
+            let wait = until.saturating_duration_since(Instant::now());
+            poll(&mut sources, wait.try_into().ok().as_ref())?;
             let [socket, stop] = sources.map(|source| !source.revents().is_empty());
             Ok(synod_transport::Woken {
                 by_datagrams: socket,
@@ -298,26 +313,58 @@ mod tests {
         }
 
         fn awaits_disk(&self) -> bool {
-            false
+            self.awaits_disk
+        }
+    }
+
+    /// The loop of such a node, and the other end of its socket.
+    fn counting(
+        news: u64,
+        awaits_disk: bool,
+        spin: Duration,
+    ) -> (DirectLoop<Counting>, UnixStream) {
+        let (socket, network) = UnixStream::pair().expect("a pair of sockets");
+        let node = Counting {
+            socket: socket.into(),
+            turns: Arc::default(),
+            sends: Arc::default(),
+            news,
+            awaits_disk,
+        };
+        let turning = DirectLoop {
+            node,
+            wal_event: eventfd(0, EventfdFlags::NONBLOCK).expect("an event"),
+            idle_spin: IdleSpin::new(spin),
+            clock: Clock::start(),
+        };
+        (turning, network)
+    }
+
+    #[test]
+    fn news_of_the_disk_that_a_spin_has_found_gets_a_turn_without_an_event() {
+        let (turning, network) = counting(3, true, Duration::from_micros(1));
+        let (turns, began) = (Arc::clone(&turning.node.turns), Instant::now());
+        rustix::io::write(&network, &[0]).expect("room");
+        let _running = Running::start(turning).expect("a thread");
+        while turns.load(SeqCst) < 4 {
+            assert!(began.elapsed().as_secs() < 60, "it sleeps for ever");
+            std::thread::yield_now();
         }
     }
 
     #[test]
+    fn news_on_which_nothing_depends_needs_no_turn() {
+        let (mut turning, _) = counting(3, false, Duration::from_micros(1));
+        turning.idle_spin.note(Time(0), &[]);
+        let spinning = turning.idle_spin.start(Time(0)).expect("it was active");
+        assert!(!turning.spin(spinning));
+    }
+
+    #[test]
     fn the_engine_has_a_turn_when_something_for_it_has_arrived() {
-        let (socket, network) = UnixStream::pair().expect("a pair of sockets");
-        let (turns, sends) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
-        let node = Counting {
-            socket: socket.into(),
-            turns: Arc::clone(&turns),
-            sends: Arc::clone(&sends),
-        };
-        let _running = Running::start(DirectLoop {
-            node,
-            wal_event: eventfd(0, EventfdFlags::NONBLOCK).expect("an event"),
-            idle_spin: IdleSpin::new(Duration::ZERO),
-            clock: Clock::start(),
-        })
-        .expect("a thread");
+        let (turning, network) = counting(0, false, Duration::ZERO);
+        let (turns, sends) = (turning.node.turns.clone(), turning.node.sends.clone());
+        let _running = Running::start(turning).expect("a thread");
         // The first turn needs no reason.
         for (datagram, expected) in [(0, (1, 0)), (0, (1, 1)), (1, (2, 1)), (0, (2, 2))] {
             let before = turns.load(SeqCst) + sends.load(SeqCst);

@@ -272,6 +272,14 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
 
 /// What a loop needs that receives and sends by itself.
 impl<M: StateMachine> DirectNode for Member<DirectNetwork, M> {
+    fn bind_to_thread(&mut self) {
+        if let Err(error) = self.driver.wal_mut().bind_to_thread() {
+            tracing::info!(
+                "each write will wake this replica, as it does before Linux 6.1: {error}"
+            );
+        }
+    }
+
     fn receive(&mut self, is_readable: bool, arrivals: &mut Vec<Arrival>) -> anyhow::Result<()> {
         let network = self.driver.network_mut();
         let received = network.receive(is_readable);

@@ -28,6 +28,13 @@ impl FileBackend {
             writer,
         }
     }
+
+    pub fn bind_to_thread(&mut self) -> io::Result<()> {
+        match &mut self.writer {
+            Writer::Uring(uring) => uring.bind_to_thread(&self.signal),
+            Writer::Blocking(_) => Ok(()),
+        }
+    }
 }
 
 impl Backend for FileBackend {

@@ -14,6 +14,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::Arc;
+use std::sync::atomic::{Ordering, fence};
 use std::time::{Duration, Instant};
 
 use io_uring::{IoUring, opcode, types};
@@ -65,25 +66,13 @@ impl UringWriter {
         let ring = IoUring::new((writes_max as u32).next_power_of_two())?;
         ring.submitter()
             .register_eventfd(signal.as_fd().as_raw_fd())?;
-        let mut buffers: Vec<AlignedBuffer> = (0..writes_max)
+        let buffers = (0..writes_max)
             .map(|i| AlignedBuffer::numbered(group_bytes, i as u16))
             .collect();
-        let vectors: Vec<libc::iovec> = buffers
-            .iter_mut()
-            .map(|buffer| {
-                let memory = buffer.as_mut_slice();
-                libc::iovec {
-                    iov_base: memory.as_mut_ptr().cast(),
-                    iov_len: memory.len(),
-                }
-            })
-            .collect();
-        // SAFETY: each vector refers to the memory of a buffer that lives as long as the ring (see above).
-        let registered = unsafe { ring.submitter().register_buffers(&vectors) }.is_ok();
-        Ok(UringWriter {
+        let mut writer = UringWriter {
             ring,
             buffers,
-            registered,
+            registered: false,
             flags: if syncs { libc::RWF_DSYNC } else { 0 },
             under_way: (0..writes_max).map(|_| None).collect(),
             queued: 0,
@@ -92,7 +81,43 @@ impl UringWriter {
             retries: Retries::default(),
             #[cfg(test)]
             kernel: tests::Script::default(),
-        })
+        };
+        writer.register_buffers();
+        Ok(writer)
+    }
+
+    /// From now on only this thread may use or drop the writer, and a finished write only sets `signal`. Otherwise the kernel wakes the
+    /// thread that began the write, whatever it is waiting for. Fails before Linux 6.1 or while writes are under way, and then
+    /// everything remains as it was.
+    pub fn bind_to_thread(&mut self, signal: &Signal) -> io::Result<()> {
+        if !self.is_idle() {
+            return Err(io::ErrorKind::ResourceBusy.into());
+        }
+        let mut builder = IoUring::builder();
+        builder.setup_single_issuer().setup_defer_taskrun();
+        builder.setup_taskrun_flag();
+        let ring = builder.build(self.ring.params().sq_entries())?;
+        ring.submitter()
+            .register_eventfd(signal.as_fd().as_raw_fd())?;
+        // The kernel ends a ring in the background, and until then its buffers would count as locked memory.
+        let _ = self.ring.submitter().unregister_buffers();
+        self.ring = ring;
+        self.register_buffers();
+        Ok(())
+    }
+
+    /// No buffer may be in use.
+    fn register_buffers(&mut self) {
+        self.buffers.sort_by_key(AlignedBuffer::index);
+        let memories = self.buffers.iter_mut().map(AlignedBuffer::as_mut_slice);
+        let vectors: Vec<libc::iovec> = memories
+            .map(|memory| libc::iovec {
+                iov_base: memory.as_mut_ptr().cast(),
+                iov_len: memory.len(),
+            })
+            .collect();
+        // SAFETY: each vector refers to the memory of a buffer that lives as long as the ring (see above).
+        self.registered = unsafe { self.ring.submitter().register_buffers(&vectors) }.is_ok();
     }
 
     /// False if the limit on locked memory prevented the registration of the buffers, which makes writes slightly more
@@ -183,7 +208,7 @@ impl UringWriter {
         if self.resting > 0 {
             self.resume();
         }
-        if self.queued == 0 {
+        if self.queued == 0 && !self.may_hold_completions() {
             return Ok(());
         }
         match self.enter(0) {
@@ -220,6 +245,7 @@ impl UringWriter {
 
     /// The next completed write. Writes that the kernel finished only partly are continued.
     pub fn take_written(&mut self) -> Option<FinishedWrite> {
+        self.fetch_completions();
         loop {
             let completion = self.ring.completion().next()?;
             let index = completion.user_data() as u16;
@@ -234,6 +260,32 @@ impl UringWriter {
                 return Some(FinishedWrite { ticket, outcome });
             }
         }
+    }
+
+    /// A ring that is bound to its thread has completions only when it is asked for them. If that fails, the next flush meets the
+    /// same error, and judges it.
+    fn fetch_completions(&mut self) {
+        if !self.may_hold_completions() {
+            return;
+        }
+        // They have been signalled, and a second signal would cost the event loop an empty turn.
+        self.ring.completion().disable_eventfd();
+        let _ = self.enter(0);
+        self.ring.completion().enable_eventfd();
+        // A write that has finished meanwhile was not signalled.
+        fence(Ordering::SeqCst);
+        if self.may_hold_completions() {
+            let _ = self.enter(0);
+        }
+    }
+
+    /// Never to be waited on: the kernel may raise its flag for a completion that was just taken, and then leaves it until the next.
+    fn may_hold_completions(&mut self) -> bool {
+        !self.is_idle() && self.ring.submission().taskrun()
+    }
+
+    fn is_idle(&self) -> bool {
+        self.buffers.len() == self.under_way.len()
     }
 
     /// `None` if the write continues.

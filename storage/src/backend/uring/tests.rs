@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fs::OpenOptions;
 
+use rustix::event::{PollFd, PollFlags, poll};
 use synod_engine::metrics::{Metric, Readings};
 
 use super::*;
@@ -23,6 +24,7 @@ const GUARD: Duration = Duration::from_secs(60);
 
 struct Bench {
     writer: UringWriter,
+    signal: Signal,
     file: Arc<File>,
     _directory: tempfile::TempDir,
 }
@@ -36,6 +38,7 @@ fn bench() -> Bench {
     let file = Arc::new(options.open(directory.path().join("segment")).unwrap());
     Bench {
         writer,
+        signal,
         file,
         _directory: directory,
     }
@@ -181,4 +184,59 @@ fn a_writer_goes_while_a_write_rests_and_another_is_under_way() {
     let Bench { writer, .. } = bench;
     drop(writer);
     assert!(started.elapsed() < GUARD);
+}
+
+/// How often this thread has gone to sleep.
+fn sleeps() -> u64 {
+    let status = std::fs::read_to_string("/proc/thread-self/status").unwrap();
+    let mut lines = status.lines();
+    let count = lines.find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+    count.unwrap().trim().parse().unwrap()
+}
+
+fn is_signalled(signal: &Signal, wait: Duration) -> bool {
+    let mut sources = [PollFd::new(signal, PollFlags::IN)];
+    poll(&mut sources, Some(&wait.try_into().unwrap())).unwrap() > 0
+}
+
+#[test]
+#[ignore = "needs io_uring; see CONTRIBUTING.md"]
+fn a_bound_thread_sleeps_through_its_writes() {
+    let mut bench = bench();
+    bench.writer.bind_to_thread(&bench.signal).unwrap();
+    let woken = (0..20).filter(|ticket| {
+        bench.start(*ticket);
+        bench.writer.flush().unwrap();
+        let before = sleeps();
+        std::thread::sleep(Duration::from_millis(20));
+        let slept = sleeps() - before;
+        bench.next().outcome.unwrap();
+        bench.check(*ticket);
+        slept > 1
+    });
+    // Otherwise nearly each write does it. A page fault may, too.
+    assert!(woken.count() < 5);
+}
+
+/// Writes finish while others are taken, which is when a signal could be lost.
+#[test]
+#[ignore = "needs io_uring; see CONTRIBUTING.md"]
+fn every_write_of_a_bound_thread_is_signalled() {
+    let mut bench = bench();
+    bench.start(0);
+    assert!(bench.writer.bind_to_thread(&bench.signal).is_err());
+    bench.next().outcome.unwrap();
+    bench.writer.bind_to_thread(&bench.signal).unwrap();
+    for _ in 0..5_000 {
+        (0..2).for_each(|ticket| bench.start(ticket));
+        bench.writer.flush().unwrap();
+        while !bench.writer.is_idle() {
+            assert!(is_signalled(&bench.signal, GUARD));
+            bench.signal.acknowledge();
+            while let Some(written) = bench.writer.take_written() {
+                written.outcome.unwrap();
+            }
+        }
+    }
+    (0..2).for_each(|ticket| bench.check(ticket));
 }
