@@ -14,7 +14,7 @@ use bytes::{Buf, Bytes};
 
 use crate::config::Limits;
 use crate::entry::Entry;
-use crate::ids::{ClientId, CommandNumber, Owner, SessionId, Slot, Time};
+use crate::ids::{ClientId, CommandNumber, IdMap, Owner, SessionId, Slot, Time};
 use crate::sessions::{ApplyOutcome, Rank, SESSION_OUTSTANDING_MAX, SESSIONS_MAX, Sessions};
 use crate::wire::client::{LENGTH_BYTES, Reason, Refused, Request, ServerMessage};
 
@@ -41,12 +41,12 @@ const REPEAT_RETRY_US: u32 = 2_000;
 #[derive(Clone, Debug, Default)]
 pub struct Admission {
     /// For each session, the next command number to admit and the session's share of the intake.
-    next: HashMap<SessionId, SessionProgress>,
+    next: IdMap<SessionId, SessionProgress>,
     room: Room,
     /// Cost of the frames resent in this turn.
     repeated_bytes: usize,
     /// The connection attached to each session. Only this connection may send in the session, and it gets the replies.
-    routes: HashMap<SessionId, ClientId>,
+    routes: IdMap<SessionId, ClientId>,
     /// The reverse: the sessions of each connection.
     attached: HashMap<ClientId, BTreeSet<SessionId>>,
     evictions: Evictions,

@@ -5,6 +5,10 @@ use std::fmt;
 /// The maximum size of a cluster: a [`ReplicaSet`] is 16 bits wide, and there is no replica 0.
 pub const REPLICAS_MAX: u8 = 15;
 
+/// A table that is consulted for every request, by an id that the cluster has handed out. The standard hasher takes longer than the
+/// lookup, to withstand keys that an attacker chooses. Tables of such keys, like tokens, keep it.
+pub type IdMap<K, V> = std::collections::HashMap<K, V, hashbrown::DefaultHashBuilder>;
+
 /// A replica of the cluster, numbered from 1.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ReplicaId(pub u8);

@@ -12,13 +12,13 @@
 mod rank;
 mod snapshot;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::entry::Entry;
-use crate::ids::{CommandNumber, Owner, SessionId, Slot};
+use crate::ids::{CommandNumber, IdMap, Owner, SessionId, Slot};
 use crate::reply::{RepliesFrame, Scratch};
 use crate::seams::{PREFETCH_MAX, StateMachine};
 use crate::walk::{SnapshotWalk, Stamp};
@@ -42,7 +42,7 @@ pub const REPLY_BYTES_MAX: usize = 256 << 20;
 /// The session table. It is part of the replicated state: equal on every replica after the same slots.
 #[derive(Clone, Debug)]
 pub struct Sessions {
-    table: HashMap<SessionId, Session>,
+    table: IdMap<SessionId, Session>,
     ranks: Ranks,
     /// Some sessions were active since they were ranked. The order is rarely needed, and to keep it would move a session in a
     /// tree for each request, so it is brought up to date on demand.
@@ -385,7 +385,7 @@ impl Sessions {
 impl Default for Sessions {
     fn default() -> Sessions {
         Sessions {
-            table: HashMap::new(),
+            table: IdMap::default(),
             ranks: Ranks::default(),
             has_outdated_ranks: false,
             reply_bytes: 0,

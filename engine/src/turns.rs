@@ -5,12 +5,12 @@
 //! with little to say, one with much more gives a part of it to each slot. Where everybody has much, or nobody else is
 //! there, nothing waits: slots are as large as they can be, which is what makes them cheap.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 
 use crate::entry::Entry;
-use crate::ids::SessionId;
+use crate::ids::{IdMap, SessionId};
 use crate::wire::client::{LENGTH_BYTES, REQUEST_HEADER_BYTES, Request, runs};
 
 /// What a session may add to a batch before it counts as greedy, and about the size of the pieces into which the rest is
@@ -25,14 +25,14 @@ const FADING: usize = 16;
 /// What each session has in the open batch, and what greedy ones have beyond that.
 #[derive(Clone, Debug, Default)]
 pub struct Turns {
-    shares: HashMap<SessionId, usize>,
+    shares: IdMap<SessionId, usize>,
     /// The number of sessions in the open batch that are not greedy.
     modest: usize,
     /// The most that a recent batch had, times [`BATCHES_REMEMBERED`].
     remembered: usize,
     /// Whose turn is next.
     order: VecDeque<SessionId>,
-    waiting: HashMap<SessionId, VecDeque<Entry>>,
+    waiting: IdMap<SessionId, VecDeque<Entry>>,
 }
 
 impl Turns {
@@ -143,6 +143,8 @@ fn pieces(request: &Request) -> impl Iterator<Item = Entry> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashMap;
+
     use bytes::{BufMut, BytesMut};
 
     use super::*;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quinn_proto::Connection;
-use synod_engine::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time};
+use synod_engine::ids::{IdMap, REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::wire::Frame;
 use synod_engine::wire::client::{
     Answers, ClientMessage, ReplicaStatus, ServerMessage, Unanswered,
@@ -53,7 +53,7 @@ pub struct Core {
     /// Whether these connections are listed among those that wait for a spare one.
     awaits_spare: bool,
     members: Vec<Option<Box<Member>>>,
-    by_session: HashMap<SessionId, usize>,
+    by_session: IdMap<SessionId, usize>,
     by_token: HashMap<u64, usize>,
     /// When to look at a client again. It may turn out that this was too early.
     timers: BTreeSet<(Time, usize)>,
@@ -85,7 +85,7 @@ impl Shared {
                 news: News::default(),
                 awaits_spare: false,
                 members: Vec::new(),
-                by_session: HashMap::new(),
+                by_session: IdMap::default(),
                 by_token: HashMap::new(),
                 timers: BTreeSet::new(),
                 pending: Vec::new(),

@@ -1,9 +1,7 @@
 //! The table of connected clients, with what they share.
 
-use std::collections::HashMap;
-
 use bytes::Bytes;
-use synod_engine::ids::ClientId;
+use synod_engine::ids::{ClientId, IdMap};
 
 use crate::limits::Limits;
 use crate::total::Total;
@@ -11,7 +9,7 @@ use crate::total::Total;
 #[derive(Default)]
 pub struct Clients {
     /// The connection of each client.
-    connections: HashMap<ClientId, usize>,
+    connections: IdMap<ClientId, usize>,
     /// The last announcement, which is also sent to new clients.
     pub announcement: Option<Bytes>,
     last_id: u64,
