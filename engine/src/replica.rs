@@ -285,7 +285,7 @@ impl Replica {
             Role::Follower => or(self.catch_up_deadline()),
             Role::Candidate(candidate) => or(Some(candidate.deadline(timers))),
             Role::Leader(leader) => {
-                or(leader.release_at());
+                or(leader.release_time().map(|time| time.deadline));
                 or(leader.linger.deadline());
                 or(self.persist.stall_at(timers.disk_stall_ns));
                 or(self.leases.others_until());

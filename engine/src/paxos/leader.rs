@@ -11,7 +11,7 @@ use crate::paxos::handover::{Handover, YIELD_AFTER_NS};
 use crate::paxos::held::HeldByAll;
 use crate::paxos::linger::Linger;
 use crate::paxos::slots::Slots;
-use crate::paxos::thrift::Thrift;
+use crate::paxos::thrift::{ReleaseTime, Thrift};
 use crate::quorum::Tally;
 
 /// A batch has at most this part of what may be in flight, so that several are, and each arrives soon.
@@ -306,10 +306,10 @@ impl Leader {
     }
 
     /// When values have to be released that are withheld from some peers, if any are.
-    pub fn release_at(&self) -> Option<Time> {
+    pub fn release_time(&self) -> Option<ReleaseTime> {
         let open = self.in_flight.iter();
         let thrift = self.thrift.as_ref()?;
-        thrift.deadline(open.map(|open| (open.slot, open.proposed_at)))
+        thrift.release_time(open.map(|open| (open.slot, open.proposed_at)))
     }
 
     /// Every peer may be sent everything that has been proposed.

@@ -38,6 +38,15 @@ struct Withheld {
     bytes: usize,
 }
 
+/// When what is withheld has to leave.
+#[derive(Clone, Copy, Debug)]
+pub struct ReleaseTime {
+    /// It leaves in the first turn from this time on.
+    pub due: Time,
+    /// There has to be a turn by this time. A deadline before the kernel's next tick would make each sleep set a hardware timer twice.
+    pub deadline: Time,
+}
+
 impl Thrift {
     /// `None` if it is turned off. Nothing is withheld for longer than a heartbeat, or followers would begin to fetch it.
     pub fn new(timers: &Timers, now: Time) -> Option<Thrift> {
@@ -91,13 +100,20 @@ impl Thrift {
         }
     }
 
-    /// When to [`Thrift::release`] at the latest. `open` has the slots that are not chosen yet in their order, each with the time of
-    /// its proposal.
-    pub fn deadline(&self, mut open: impl Iterator<Item = (Slot, Time)>) -> Option<Time> {
+    /// When to [`Thrift::release`], if anything is withheld. `open` has the slots that are not chosen yet in their order, each with the
+    /// time of its proposal.
+    pub fn release_time(
+        &self,
+        mut open: impl Iterator<Item = (Slot, Time)>,
+    ) -> Option<ReleaseTime> {
         self.withheld?;
         let latest = self.released_at.plus(2 * self.interval_ns);
         let oldest = open.find(|(slot, _)| *slot > self.released);
-        let overdue = oldest.map(|(_, at)| at.plus(OVERDUE_TIMES * self.usual_ns));
-        Some(overdue.map_or(latest, |overdue| overdue.min(latest)))
+        let after = |ns| oldest.map_or(latest, |(_, at)| at.plus(ns).min(latest));
+        let overdue_ns = OVERDUE_TIMES * self.usual_ns;
+        Some(ReleaseTime {
+            due: after(overdue_ns),
+            deadline: after(overdue_ns.max(self.interval_ns)),
+        })
     }
 }

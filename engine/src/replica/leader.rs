@@ -248,7 +248,7 @@ impl Replica {
         // Those who wait until every replica holds their commands, or for a successor, would wait for what is withheld.
         let needs_all =
             leader.held.is_wanted(self.slots.commit_index()) || leader.handover.is_some();
-        let is_due = leader.release_at().is_some_and(|at| at <= now);
+        let is_due = leader.release_time().is_some_and(|time| time.due <= now);
         self.counters.thrift_timeouts += u64::from(is_due);
         if needs_all || is_due {
             leader.release(now);

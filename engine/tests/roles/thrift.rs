@@ -75,10 +75,20 @@ fn the_last_values_are_not_withheld_for_ever() {
 fn an_overdue_value_goes_to_the_other_follower_which_then_takes_the_place() {
     let (mut one, own) = thrifty(500);
     assert_eq!(propose(&mut one, 1_000), [(2, 3)]);
-    assert_eq!(wait(&mut one), (2_000, vec![(3, 3)]));
+    for (at_us, expected) in [(1_999, vec![]), (2_000, vec![(3, 3)])] {
+        one.now = at_us * US;
+        assert_eq!(values(one.disk()), expected, "any turn will do");
+    }
     assert_eq!(one.count(metrics::THRIFT_TIMEOUTS), 1);
     accept(&mut one, 2_500, (3, own), 3);
     assert_eq!(propose(&mut one, 3_000), [(3, 4)]);
+}
+
+#[test]
+fn a_leader_is_not_woken_for_an_overdue_value_before_an_interval_has_passed() {
+    let (mut one, _) = thrifty(500);
+    assert_eq!(propose(&mut one, 1_000), [(2, 3)]);
+    assert_eq!(wait(&mut one), (5_000, vec![(3, 3)]));
 }
 
 #[test]

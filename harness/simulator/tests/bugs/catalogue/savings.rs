@@ -14,11 +14,7 @@ pub const BUGS: &[Bug] = &[
         "withheld values have no deadline",
         "they leave only with a new value, so a follower never gets the last ones",
         ("synod-engine", "the_last_values_are_not_withheld_for_ever"),
-        &[edit(
-            THRIFT,
-            "Some(«overdue.map_or(latest, |overdue| overdue.min(latest))»)",
-            "overdue.unwrap_or(Time(u64::MAX))",
-        )],
+        &[edit(THRIFT, "oldest.map_or(«latest»,", "Time(u64::MAX)")],
     ),
     Bug::tested(
         "nobody steps in for a stalled follower",
@@ -29,7 +25,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             THRIFT,
-            "at.plus(«OVERDUE_TIMES * self.usual_ns»)",
+            "let overdue_ns = «OVERDUE_TIMES * self.usual_ns»;",
             "2 * self.interval_ns",
         )],
     ),
