@@ -167,12 +167,13 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.note_sleep(now);
         self.take_from_store(now);
         ended(Stage::Store);
+        // A leader that has slept through its own write counts it first, or the first follower to answer would not seem to be enough.
+        self.take_durable(now)?;
         self.take_kept(now);
         for arrival in arrivals.drain(..) {
             self.take(now, arrival);
         }
         ended(Stage::Arrivals);
-        self.take_durable(now)?;
         if let Some(WalRead { from, values }) = self.read_back.take() {
             let input = Input::ReadBack { from, values };
             self.replica.step(now, input, &mut self.out);
@@ -192,6 +193,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.announce();
         self.tell_held();
         self.answer_queries(now);
+        self.replicate_first(self.out.messages.len());
         self.serve_reads(now)?;
         self.run_snapshots(now);
         self.report_status(now);
@@ -387,19 +389,25 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.wal.submit();
     }
 
+    /// Sends what precedes a backlog. The rest follows the replies to clients.
     #[inline(never)]
     fn replicate(&mut self) {
-        if self.out.messages.is_empty() {
-            return;
+        let urgent = self.out.backlog_from.take();
+        let urgent = urgent.unwrap_or(self.out.messages.len());
+        if urgent > 0 {
+            self.replicate_first(urgent);
+            self.network.flush_peers();
         }
-        for outgoing in self.out.messages.drain(..) {
+    }
+
+    fn replicate_first(&mut self, count: usize) {
+        for outgoing in self.out.messages.drain(..count) {
             let lane = peer::lane(&outgoing.message);
             let frame = peer::encode(&outgoing.message);
             for to in outgoing.to.iter() {
                 self.network.send(to, lane, frame.clone());
             }
         }
-        self.network.flush_peers();
     }
 
     #[inline(never)]

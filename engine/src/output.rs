@@ -12,6 +12,8 @@ pub struct Output {
     pub records: Vec<(Lsn, Record)>,
     /// Messages to send now. Replies that have to wait for the disk are held by the acceptor instead.
     pub messages: Vec<Outgoing>,
+    /// Where in `messages` the backlog of a peer begins. It may be long, and neither disk nor clients should wait for it.
+    pub backlog_from: Option<usize>,
     /// Newly chosen values to apply, in slot order without gaps.
     pub chosen: Vec<(Slot, Value)>,
     /// Reads of chosen values that only the WAL still holds.
@@ -161,6 +163,7 @@ impl Output {
     pub fn clear(&mut self) {
         self.records.clear();
         self.messages.clear();
+        self.backlog_from = None;
         self.chosen.clear();
         self.reads.clear();
         self.parts.clear();

@@ -266,6 +266,7 @@ impl Replica {
             };
             let is_repeated = leader.sent(now, to, slot, accept.value.len());
             self.counters.accepts_resent += u64::from(is_repeated);
+            out.backlog_from.get_or_insert(out.messages.len());
             out.send(to, Message::Accept(accept));
         }
     }

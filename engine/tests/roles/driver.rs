@@ -1,5 +1,7 @@
 //! The event loop: what it asks the WAL to read, for whom, and what it answers.
 
+mod order;
+
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -72,12 +74,14 @@ impl Network for Handle {
         assert_eq!(lane, peer::lane(&message), "{message:?}");
         if !matches!(message, Message::Heartbeat(_)) {
             self.0.borrow_mut().sent.push((to, message));
+            self.0.borrow_mut().calls.push("send");
         }
     }
 
     fn reply(&mut self, _client: ClientId, frame: Bytes) {
         let message = ServerMessage::decode(frame.slice(4..)).expect("our own frame");
         self.0.borrow_mut().replies.push(message);
+        self.0.borrow_mut().calls.push("reply");
     }
 
     fn expel(&mut self, client: ClientId) {
@@ -169,15 +173,6 @@ fn no_command() -> Value {
     let mut value = BytesMut::new();
     super::one::request(0).put(&mut value);
     value.freeze()
-}
-
-#[test]
-fn messages_for_peers_leave_before_the_disk_is_written() {
-    let mut fixture = Fixture::with_two_slots();
-    fixture.world.0.borrow_mut().calls.clear();
-    // Heartbeats are due.
-    fixture.turn(100, Vec::new());
-    assert_eq!(fixture.world.0.borrow().calls, ["flush_peers", "submit"]);
 }
 
 #[test]

@@ -1,0 +1,68 @@
+//! The order of the work within a turn.
+
+use synod_engine::sessions::Sessions;
+use synod_engine::state::State;
+
+use super::*;
+use crate::one::{One, accepted, promise};
+
+/// A thrifty leader of three. Its disk has finished slot 2 while it slept, and then both followers have answered, replica 2 first.
+fn thrifty() -> (Fixture, Ballot) {
+    let mut config = config(3);
+    config.timers.thrift_ns = 4 * MS;
+    let (mut one, own) = One::established(config);
+    one.receive(3, promise(own, 0, &[]));
+    let state = State::at(Slot(1), LogMachine::default(), Sessions::default());
+    let world = Handle::default();
+    let (wal, network) = (world.clone(), world.clone());
+    let driver = Driver::new(one.replica, state, wal, network, NoSnapshots::default());
+    let mut fixture = Fixture { driver, world };
+    fixture.turn(0, Vec::new());
+    assert_eq!(recipients(&mut fixture, 0, vec![open(1)]), [2, 3]);
+    let answers = [2, 3].map(|from| arrival(from, &accepted(own, 2)));
+    recipients(&mut fixture, 1, answers.into());
+    (fixture, own)
+}
+
+fn open(token: u64) -> Arrival {
+    Arrival::Client {
+        client: ClientId(1),
+        frame: ClientMessage::Open { token }.encode().slice(4..),
+    }
+}
+
+/// To whom messages go in a turn, before which the disk has finished everything.
+fn recipients(fixture: &mut Fixture, ms: u64, arrivals: Vec<Arrival>) -> Vec<u8> {
+    fixture.world.0.replace(World {
+        durable: fixture.driver.replica().appended().0,
+        ..World::default()
+    });
+    fixture.turn(ms, arrivals);
+    let world = fixture.world.0.borrow();
+    world.sent.iter().map(|(to, _)| to.0).collect()
+}
+
+#[test]
+fn messages_for_peers_leave_before_the_disk_is_written() {
+    let mut fixture = Fixture::with_two_slots();
+    fixture.world.0.borrow_mut().calls.clear();
+    // Heartbeats are due.
+    fixture.turn(100, Vec::new());
+    assert_eq!(fixture.world.0.borrow().calls, ["flush_peers", "submit"]);
+}
+
+#[test]
+fn a_write_that_was_slept_through_counts_before_the_answers_of_followers() {
+    let (mut fixture, _) = thrifty();
+    assert_eq!(recipients(&mut fixture, 2, vec![open(2)]), [2]);
+}
+
+#[test]
+fn a_backlog_leaves_after_the_write_and_the_replies() {
+    let (mut fixture, own) = thrifty();
+    recipients(&mut fixture, 3, vec![open(2)]);
+    let arrivals = vec![arrival(2, &accepted(own, 3)), open(3)];
+    assert_eq!(recipients(&mut fixture, 4, arrivals), [2, 3, 3]);
+    let expected = ["send", "flush_peers", "submit", "reply", "send", "send"];
+    assert_eq!(fixture.world.0.borrow().calls, expected);
+}
