@@ -24,7 +24,7 @@ use crate::counters::Counters;
 use crate::driver::endpoint::Endpoint;
 use crate::driver::received::Received;
 use crate::driver::streams::OutStream;
-use crate::driver::trains::{Train, Trains};
+use crate::driver::trains::Trains;
 use crate::paths::Paths;
 use crate::terms::Terms;
 use crate::total::Total;
@@ -233,9 +233,9 @@ impl World {
             let leaves = transmit.is_some_and(|transmit| trains.add(transmit, buffer, 64));
             if leaves || has_ended {
                 self.sends += u64::from(!trains.first().is_empty());
-                for Train { transmit, contents } in trains.first() {
-                    let bytes = &contents[..transmit.size];
-                    self.carry(false, self.busy_until, transmit.segment_size, bytes);
+                for train in trains.first() {
+                    let bytes = &train.contents[..train.transmit.size];
+                    self.carry(false, self.busy_until, train.transmit.segment_size, bytes);
                 }
                 trains.remove(u64::MAX);
             }

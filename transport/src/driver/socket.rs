@@ -17,6 +17,7 @@ use super::received::Received;
 use super::refusals;
 use super::trains::{Train, Trains};
 use super::uring::Ring;
+use crate::path::MTU_MIN;
 use crate::socket::bind;
 use crate::socket_counters::{SocketCounters, packets_in};
 
@@ -233,13 +234,13 @@ impl DatagramSocket {
             Calls::Ring(ring) => ring.send(&batch),
         };
         let mut packets = 0;
-        for (nth, Train { transmit, contents }) in trains.iter().enumerate() {
+        for (nth, train) in trains.iter().enumerate() {
             if gone & 1 << nth != 0 {
-                packets += packets_in(transmit.size, transmit.segment_size);
+                packets += packets_in(train.transmit.size, train.transmit.segment_size);
             } else if !self.is_blocked {
                 // The error may be that of an earlier datagram.
                 self.has_reports = true;
-                self.is_blocked = !self.send_alone(transmit, contents);
+                self.is_blocked = !self.send_again(train);
                 gone |= Sent::from(!self.is_blocked) << nth;
             }
         }
@@ -252,6 +253,25 @@ impl DatagramSocket {
     /// Whether something waits for room.
     pub fn is_blocked(&self) -> bool {
         self.is_blocked
+    }
+
+    /// Sends a train that has failed, and returns whether there was room. If its datagrams may be too large, they are sent one by one:
+    /// some kernels refuse such a train as if they could send no trains at all.
+    fn send_again(&self, train: &Train) -> bool {
+        let (transmit, contents) = (&train.transmit, &train.contents);
+        match transmit.segment_size {
+            Some(size) if train.is_joined && size > usize::from(MTU_MIN) => {
+                let one = Transmit {
+                    size,
+                    segment_size: None,
+                    ..*transmit
+                };
+                contents
+                    .chunks_exact(size)
+                    .all(|datagram| self.send_alone(&one, datagram))
+            }
+            Some(_) | None => self.send_alone(transmit, contents),
+        }
     }
 
     /// Sends datagrams, and returns whether there was room. Datagrams that the kernel refuses for another reason are

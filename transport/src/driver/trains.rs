@@ -5,16 +5,20 @@ use quinn_proto::Transmit;
 
 use super::batch::{BATCH_MAX, Sent};
 use crate::gso::GSO_BYTES_MAX;
-use crate::path::MTU_MIN;
 
 /// The number of recent trains that a datagram may join. Packets of different connections differ by a few bytes,
 /// so there are several sizes for each address.
 const OPEN_MAX: usize = 32;
+/// To copy a longer datagram into a train costs more than to send it alone.
+const SHORT_BYTES_MAX: usize = 16 << 10;
+/// So much gathers before it leaves. Each system call may wake a receiver, which then works on a part of what is meant for it.
+const GATHERED_BYTES: usize = 128 << 10;
 
 /// What waits to be sent.
 #[derive(Default)]
 pub struct Trains {
     waiting: Vec<Train>,
+    waiting_bytes: usize,
     /// Buffers to be used again.
     spare: Vec<Vec<u8>>,
 }
@@ -23,6 +27,8 @@ pub struct Trains {
 pub struct Train {
     pub transmit: Transmit,
     pub contents: Vec<u8>,
+    /// Whether its datagrams were added one by one. They may be probes of a size that the path does not carry.
+    pub is_joined: bool,
 }
 
 impl Trains {
@@ -41,21 +47,25 @@ impl Trains {
 
     /// Adds datagrams, and returns whether everything should leave now. The kernel takes `packets_max` packets at once.
     pub fn add(&mut self, transmit: Transmit, contents: Vec<u8>, packets_max: usize) -> bool {
-        // Any path carries such a packet, so that one in a train cannot make the kernel refuse the others.
-        if transmit.segment_size.is_some() || transmit.size > usize::from(MTU_MIN) {
-            self.waiting.push(Train { transmit, contents });
-            return true;
+        self.waiting_bytes += transmit.size;
+        let is_short = transmit.segment_size.is_none() && transmit.size <= SHORT_BYTES_MAX;
+        let recent = self.waiting.iter_mut().rev().take(OPEN_MAX);
+        // If a packet overtook many of its own connection, QUIC would take those for lost.
+        let mut open = recent.take_while(|train| is_short && train.is_joined);
+        match open.find(|train| train.has_room_for(&transmit, packets_max)) {
+            Some(train) => {
+                train.contents.extend_from_slice(&contents[..transmit.size]);
+                train.transmit.size += transmit.size;
+                train.transmit.segment_size = Some(transmit.size);
+                self.recycle(contents);
+            }
+            None => self.waiting.push(Train {
+                transmit,
+                contents,
+                is_joined: is_short,
+            }),
         }
-        let mut open = self.waiting.iter_mut().rev().take(OPEN_MAX);
-        if let Some(train) = open.find(|train| train.has_room_for(&transmit, packets_max)) {
-            train.contents.extend_from_slice(&contents[..transmit.size]);
-            train.transmit.size += transmit.size;
-            train.transmit.segment_size = Some(transmit.size);
-            self.recycle(contents);
-            return false;
-        }
-        self.waiting.push(Train { transmit, contents });
-        self.waiting.len() >= BATCH_MAX
+        self.waiting.len() >= BATCH_MAX || self.waiting_bytes >= GATHERED_BYTES
     }
 
     /// The trains that leave next, as many as one system call takes.
@@ -70,6 +80,7 @@ impl Trains {
             let stays = gone & 1 == 0;
             gone >>= 1;
             if !stays {
+                self.waiting_bytes -= train.transmit.size;
                 self.recycle(std::mem::take(&mut train.contents));
             }
             stays
@@ -84,7 +95,6 @@ impl Train {
         let own = &self.transmit;
         let datagram_bytes = own.segment_size.unwrap_or(own.size);
         datagram_bytes == other.size
-            && own.size.is_multiple_of(datagram_bytes)
             && own.size / datagram_bytes < packets_max
             && own.size + other.size <= GSO_BYTES_MAX
             && (own.destination, own.ecn, own.src_ip)
@@ -112,7 +122,8 @@ mod tests {
     /// The destination, the size and the number of packets of each train.
     fn sent(trains: &mut Trains) -> Vec<(u16, usize, usize)> {
         let all = std::mem::take(&mut trains.waiting).into_iter();
-        all.map(|Train { transmit, contents }| {
+        all.map(|train| {
+            let (transmit, contents) = (train.transmit, train.contents);
             let port = transmit.destination.port();
             assert_eq!(contents.len(), transmit.size);
             assert!(contents.iter().all(|byte| *byte == port as u8));
@@ -163,22 +174,26 @@ mod tests {
     }
 
     #[test]
-    fn long_packets_travel_alone_and_nothing_waits_behind_them() {
-        let mut trains = Trains::default();
-        let (transmit, contents) = lone(1, 60);
-        assert!(!trains.add(transmit, contents, 64));
-        for _ in 0..2 {
-            let (transmit, contents) = lone(1, 1_400);
-            assert!(trains.add(transmit, contents, 64));
+    fn no_datagram_overtakes_a_long_one() {
+        let (mut trains, long) = (Trains::default(), SHORT_BYTES_MAX + 1);
+        for bytes in [2_000, 2_000, long, long, 2_000] {
+            let (transmit, contents) = lone(1, bytes);
+            assert!(!trains.add(transmit, contents, 64));
         }
-        assert_eq!(
-            sent(&mut trains),
-            [(1, 60, 1), (1, 1_400, 1), (1, 1_400, 1)]
-        );
-        let many = (0..BATCH_MAX as u16).map(|port| {
-            let (transmit, contents) = lone(port, 60);
-            trains.add(transmit, contents, 64)
-        });
-        assert_eq!(many.filter(|leave| *leave).count(), 1);
+        let expected = [(1, 2_000, 2), (1, long, 1), (1, long, 1), (1, 2_000, 1)];
+        assert_eq!(sent(&mut trains), expected);
+    }
+
+    #[test]
+    fn trains_leave_when_there_are_enough_of_them_or_of_their_bytes() {
+        let mut trains = Trains::default();
+        for (bytes, expected) in [(GATHERED_BYTES / 4, 4), (60, BATCH_MAX as u16)] {
+            let added = (1..1_000).find(|port| {
+                let (transmit, contents) = lone(*port, bytes);
+                trains.add(transmit, contents, 64)
+            });
+            assert_eq!(added, Some(expected));
+            trains.remove(Sent::MAX);
+        }
     }
 }

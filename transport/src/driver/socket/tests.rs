@@ -96,6 +96,17 @@ fn datagrams_for_many_addresses_leave_with_one_system_call() {
     });
 }
 
+#[test]
+fn a_failed_train_that_may_consist_of_probes_is_sent_again_one_by_one() {
+    for (size, expected) in [(100, 1), (2_000, 3)] {
+        let (mut socket, mut other) = (plain("127.0.0.1:0"), plain("127.0.0.1:0"));
+        (0..3).for_each(|_| socket.post(to(address(&other), size), vec![0; size], 64));
+        assert!(socket.send_again(&socket.trains.first()[0]));
+        assert_eq!(sends(&socket), expected);
+        arrivals(&mut other, 3 * size);
+    }
+}
+
 /// Short and long ones, and many times as many as there are buffers.
 fn trains_arrive_as_they_were_sent(bind: &dyn Fn() -> DatagramSocket, source: IpAddr) {
     let (mut sender, mut receiver) = (bind(), bind());
