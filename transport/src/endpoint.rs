@@ -77,12 +77,17 @@ const INITIAL_RTT: Duration = Duration::from_millis(25);
 /// Requests an acknowledgement for every this many packets instead of every second one. It then usually travels with an
 /// answer, instead of waking the sender. The delay remains short, because unacknowledged data occupies the send window.
 const PEER_ACK_PACKETS: u32 = 250;
-const PEER_ACK_DELAY: Duration = Duration::from_millis(1);
+pub const PEER_ACK_DELAY: Duration = Duration::from_millis(1);
+/// The event loop keeps that delay only for parts of a frame, and waits so long for the answer to a whole one. That is beyond the next
+/// tick of most kernels, before which a sleep has to set a hardware timer twice. See docs/decisions/47-wake-ups.md.
+const ANSWERED_ACK_DELAY: Duration = Duration::from_millis(5);
 /// The same for clients. A lone command is usually answered within this time, and its client sends the next one, so that
 /// both acknowledgements travel with data instead of in packets of their own. Long replies need them sooner, because the
 /// windows of clients are small.
 const CLIENT_ACK_PACKETS: u32 = 8;
 const CLIENT_ACK_DELAY: Duration = Duration::from_millis(10);
+/// In a crowd a command takes longer, and each timer that expires has to fetch its connection from memory.
+const CROWD_ACK_DELAY: Duration = Duration::from_millis(25);
 
 /// The version of QUIC that replicas speak, and one that only clients do.
 const QUIC_VERSION: u32 = 1;
@@ -154,15 +159,23 @@ pub fn inquiry_config(
     Ok(config)
 }
 
-/// The settings of a connection that this side initiates, on a path of which something is known.
-pub fn dialling_transport(role: Role, discovery: Discovery) -> Arc<QuicConfig> {
+fn dialling_transport(role: Role, discovery: Discovery) -> Arc<QuicConfig> {
     Arc::new(quic_config(role, suited(role, discovery)))
 }
 
+/// The settings of a connection that the event loop initiates to a peer, on a path of which something is known.
+pub fn link_transport(discovery: Discovery) -> Arc<QuicConfig> {
+    let mut transport = quic_config(Role::Peer, discovery.between_replicas());
+    transport.ack_frequency_config(Some(patient_ack_frequency(Role::Peer, 0)));
+    Arc::new(transport)
+}
+
 /// The same for the client library, which leaves the idle timeout to the replica, and shows by itself that it is alive.
-pub fn line_transport(discovery: Discovery) -> Arc<QuicConfig> {
+/// `others` is the number of connections that its process has already.
+pub fn line_transport(discovery: Discovery, others: usize) -> Arc<QuicConfig> {
     let mut transport = quic_config(Role::Client, discovery);
     transport
+        .ack_frequency_config(Some(patient_ack_frequency(Role::Client, others)))
         .max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)))
         .keep_alive_interval(None);
     Arc::new(transport)
@@ -176,27 +189,30 @@ pub fn server_config(
 ) -> Result<quinn::ServerConfig, TransportError> {
     let crypto = tls::server_config(identity, newest, counters)?;
     let mut config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
+    let transport = stranger_config(Role::Peer, Discovery::search(mtu_max));
     config
-        .transport_config(accepting_transport(
-            Role::Peer,
-            Discovery::search(mtu_max),
-            0,
-        ))
+        .transport_config(Arc::new(transport))
         .max_incoming(INCOMING_MAX)
         .incoming_buffer_size(INCOMING_BYTES_MAX)
         .incoming_buffer_size_total(INCOMING_TOTAL_BYTES_MAX);
     Ok(config)
 }
 
-/// The settings of a connection that is accepted, on a path of which something is known, beside so many clients. `caller` is a
-/// guess.
+/// The settings of a connection that the event loop accepts, on a path of which something is known, beside so many clients. `caller`
+/// is a guess.
 pub fn accepting_transport(caller: Role, discovery: Discovery, clients: usize) -> Arc<QuicConfig> {
-    // Peers and clients use the same port, so these are the timeouts for clients. For a peer, its own shorter idle
-    // timeout applies to both sides.
-    let mut transport = quic_config(Role::Client, suited(caller, discovery));
+    let mut transport = stranger_config(caller, discovery);
+    transport.ack_frequency_config(Some(patient_ack_frequency(caller, clients)));
     if clients >= CROWD_FROM {
         transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
     }
+    Arc::new(transport)
+}
+
+fn stranger_config(caller: Role, discovery: Discovery) -> QuicConfig {
+    // Peers and clients use the same port, so these are the timeouts for clients. For a peer, its own shorter idle
+    // timeout applies to both sides.
+    let mut transport = quic_config(Role::Client, suited(caller, discovery));
     // The caller is only known after TLS. Until then it has one stream and enough room for a Hello; see
     // `open_to_peer`.
     transport
@@ -207,7 +223,7 @@ pub fn accepting_transport(caller: Role, discovery: Discovery, clients: usize) -
         // The caller shows that it is alive, and the acknowledgement shows the same of this side.
         .keep_alive_interval(None)
         .ack_frequency_config(Some(ack_frequency(caller)));
-    Arc::new(transport)
+    transport
 }
 
 /// Gives an accepted connection the streams and windows of a peer, once a certificate has proved that it is one.
@@ -291,6 +307,17 @@ fn ack_frequency(role: Role) -> AckFrequencyConfig {
     config
         .ack_eliciting_threshold(VarInt::from_u32(packets))
         .max_ack_delay(Some(delay));
+    config
+}
+
+/// The same for a connection without tasks, beside so many of clients.
+fn patient_ack_frequency(role: Role, clients: usize) -> AckFrequencyConfig {
+    let mut config = ack_frequency(role);
+    config.max_ack_delay(Some(match role {
+        Role::Peer => ANSWERED_ACK_DELAY,
+        Role::Client if clients >= CROWD_FROM => CROWD_ACK_DELAY,
+        Role::Client => CLIENT_ACK_DELAY,
+    }));
     config
 }
 

@@ -184,7 +184,7 @@ impl Lines {
         let rate = is_one_of_few.then_some(FRAGMENTS_FROM_BYTES_PER_S);
         let (discovery, fragmentation) = Fragmentation::plan(discovery, Role::Client, rate, now);
         let mut config = to.config.clone();
-        config.transport_config(endpoint::line_transport(discovery));
+        config.transport_config(endpoint::line_transport(discovery, self.calls.len()));
         match self
             .connections
             .quic

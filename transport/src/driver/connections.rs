@@ -18,12 +18,17 @@ use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;
 
+/// Enough for all peers and a few clients. Where more connections are active, their packets end a sleep before any deadline does.
+const UPDATED_DEADLINES_MAX: usize = 16;
+
 pub struct Connection<S = Stage> {
     pub quic: quinn_proto::Connection,
     /// What it is used for.
     pub stage: S,
     /// When the current stage has to be over, and how long it may take.
     pub limit: Option<(Instant, Duration)>,
+    /// When to acknowledge what has arrived, if that is sooner than QUIC would.
+    pub acknowledge_at: Option<Instant>,
     /// Only if its packets may grow beyond what its path carries.
     pub fragmentation: Option<Fragmentation>,
     redundancy: Redundancy,
@@ -75,7 +80,7 @@ impl<S> Connection<S> {
     /// When something has to be done with it, even if nothing arrives.
     fn deadline(&mut self) -> Option<Instant> {
         let limit = self.limit.map(|(until, _)| until);
-        let deadlines = [self.quic.poll_timeout(), limit];
+        let deadlines = [self.quic.poll_timeout(), limit, self.acknowledge_at];
         deadlines.into_iter().flatten().min()
     }
 }
@@ -214,6 +219,7 @@ impl<S> Connections<S> {
             quic,
             stage,
             limit: None,
+            acknowledge_at: None,
             fragmentation: None,
             redundancy: Redundancy::default(),
         }));
@@ -404,6 +410,20 @@ impl<S> Connections<S> {
         }
         if let Some(due) = note.due {
             self.deadlines.insert((due, at));
+        }
+    }
+
+    /// Moves the first entries to where their deadlines are now. To be woken too early costs much more than to look too early.
+    pub fn update_first_deadlines(&mut self) {
+        for _ in 0..UPDATED_DEADLINES_MAX {
+            match self.deadlines.first().copied() {
+                Some((scheduled, at)) if self.notes[at].due != Some(scheduled) => {
+                    self.deadlines.pop_first();
+                    self.notes[at].scheduled = None;
+                    self.list_deadline(at);
+                }
+                Some(_) | None => return,
+            }
         }
     }
 

@@ -308,6 +308,7 @@ impl Endpoint {
                 return Some(transmit);
             }
         }
+        self.connections.update_first_deadlines();
         None
     }
 
@@ -384,6 +385,11 @@ impl Endpoint {
     fn expire(&mut self, at: usize) {
         let connection = self.connections.get_mut(at).expect("its deadline passed");
         connection.quic.handle_timeout(self.now);
+        let due = connection.acknowledge_at.take_if(|due| *due <= self.now);
+        if due.is_some() {
+            // QUIC can't be told to acknowledge, but does so in any packet.
+            connection.quic.ping();
+        }
         let limit = connection.limit;
         self.connections.note_event(at);
         if let Some((until, timeout)) = limit

@@ -74,6 +74,12 @@ impl PeerStreams {
         self.out.iter().map(OutStream::frames).sum()
     }
 
+    /// How much has been read of frames that are not complete.
+    pub fn partial_bytes(&self) -> usize {
+        let streams = self.input.iter().map(|lane| &lane.stream);
+        streams.map(InStream::partial_bytes).sum()
+    }
+
     /// Whether frames are waiting for room among the arrivals.
     pub fn waits(&self) -> bool {
         self.input.iter().any(|lane| lane.waits)

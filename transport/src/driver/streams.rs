@@ -118,6 +118,11 @@ impl InStream {
         self.id
     }
 
+    /// How much has been read of a frame that is not complete.
+    pub fn partial_bytes(&self) -> usize {
+        self.cutter.partial_bytes()
+    }
+
     /// Sets the maximum length, starting with the next frame.
     pub fn allow(&mut self, frame_bytes_max: usize) {
         self.cutter.allow(frame_bytes_max);

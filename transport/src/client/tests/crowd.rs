@@ -7,6 +7,7 @@ use tokio::sync::oneshot::Receiver;
 
 use super::{REPLICA, World};
 use crate::client::lines::READ_IN_A_TURN_MAX;
+use crate::endpoint::CROWD_FROM;
 
 const CLIENTS: usize = 3 * READ_IN_A_TURN_MAX + 5;
 const DELAY: Duration = Duration::from_micros(50);
@@ -62,4 +63,18 @@ fn nothing_is_sent_again_whose_answer_only_waits_to_be_read() {
         sent <= CLIENTS as u64,
         "{sent} packets, more than an acknowledgement each"
     );
+}
+
+#[test]
+fn clients_that_found_a_crowd_wait_longer_for_a_request_to_carry_their_acknowledgement() {
+    let (mut world, asking) = answered();
+    let before = world.carried;
+    turns(&mut world, asking);
+    let [soon, later] = [(); 2].map(|()| {
+        world.now += Duration::from_millis(15);
+        world.turn_of_clients();
+        (world.carried - before) as usize
+    });
+    assert!((CROWD_FROM..CLIENTS).contains(&soon), "{soon}");
+    assert_eq!(later, CLIENTS);
 }

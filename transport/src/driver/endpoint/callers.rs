@@ -245,7 +245,7 @@ impl Endpoint {
         let name = replica_name(self.local.cluster, peer);
         let (discovery, fragmentation) = self.discovery_for_peer(address);
         let mut dialling = self.dialling.clone();
-        dialling.transport_config(endpoint::dialling_transport(Role::Peer, discovery));
+        dialling.transport_config(endpoint::link_transport(discovery));
         match self
             .connections
             .quic

@@ -11,6 +11,7 @@ use crate::driver::end::End;
 use crate::driver::greeting::{Greeted, PeerGreeting, peer_certificate};
 use crate::driver::peer::PeerStreams;
 use crate::driver::streams::{InStream, OutStream};
+use crate::endpoint::PEER_ACK_DELAY;
 use crate::endpoint::{open_state_to_client, open_state_to_peer};
 use crate::handshake::{client_identity, expect_one_of};
 use crate::holder::ClientIdentity;
@@ -96,8 +97,17 @@ impl Endpoint {
                 }
                 Stage::Peer(streams) => {
                     let frame_bytes_max = self.limits.frame_bytes_max;
+                    let before = streams.partial_bytes();
                     let read =
                         streams.read(quic, frame_bytes_max, &mut self.arrivals, &self.counters);
+                    // Nothing answers a part of a frame, and its sender may lack the window for the rest.
+                    connection.acknowledge_at = match streams.partial_bytes() {
+                        0 => None,
+                        bytes if bytes == before => connection.acknowledge_at,
+                        _ => connection
+                            .acknowledge_at
+                            .or(Some(self.now + PEER_ACK_DELAY)),
+                    };
                     return read.map_err(End::Violation);
                 }
                 Stage::Client(client) => {

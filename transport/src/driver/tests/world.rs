@@ -384,6 +384,17 @@ impl World {
         endpoint.mtu(id(peer)).expect("a link")
     }
 
+    /// How long a replica may sleep.
+    pub fn sleep(&self, at: usize) -> Duration {
+        let endpoint = self.replicas[at].endpoint.as_ref().expect("it runs");
+        endpoint.deadline().expect("a link") - (self.origin + self.now)
+    }
+
+    /// The number of datagrams so far.
+    pub fn carried(&self) -> u64 {
+        self.carried
+    }
+
     pub fn gaps(&self) -> u64 {
         self.gaps
     }
