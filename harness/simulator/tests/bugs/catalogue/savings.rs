@@ -103,4 +103,53 @@ pub const BUGS: &[Bug] = &[
             "true",
         )],
     ),
+    Bug::tested(
+        "a backlog goes first",
+        "the leader's disk and its clients wait until a lagging peer has been sent everything",
+        (
+            "synod-engine",
+            "a_backlog_leaves_after_the_write_and_the_replies",
+        ),
+        &[edit(
+            "engine/src/driver.rs",
+            "let urgent = «self.out.backlog_from.take()»;",
+            "None::<usize>",
+        )],
+    ),
+    Bug::tested(
+        "a part of a frame waits for its answer",
+        "it is acknowledged as late as a whole one, while its sender has no window left",
+        (
+            "synod-transport",
+            "a_frame_that_is_longer_than_the_window_does_not_wait_for_answers",
+        ),
+        &[edit(
+            "transport/src/driver/endpoint.rs",
+            "if «due.is_some()» {",
+            "false",
+        )],
+    ),
+    Bug::tested(
+        "a replica is woken for a deadline that has moved",
+        "the list of deadlines is not brought up to date before a sleep",
+        (
+            "synod-transport",
+            "a_busy_link_has_no_deadline_before_the_next_tick_of_the_kernel",
+        ),
+        &[edit(
+            "transport/src/driver/connections.rs",
+            "in 0..«UPDATED_DEADLINES_MAX»",
+            "0",
+        )],
+    ),
+    Bug::tested(
+        "a short packet overtakes a train",
+        "it joins an earlier one of its size, and QUIC takes what it has passed for lost",
+        ("synod-transport", "no_datagram_overtakes_a_long_one"),
+        &[edit(
+            "transport/src/driver/trains.rs",
+            "is_short && «train.is_joined»",
+            "true",
+        )],
+    ),
 ];
