@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import functools
 import json
 import pathlib
 import statistics
@@ -10,6 +11,7 @@ import sys
 import time
 
 SYNOD = ("synod", "quic")
+TCP = ("raft-rs", "tcp")
 # A run that takes so much longer than its load has failed.
 SPARE_S = 600
 
@@ -58,13 +60,17 @@ class Runs:
             other.result()
 
     def several(self, flags, subjects=(SYNOD,), **times):
-        """A list of results for each subject. They take turns, and each round begins with another one."""
-        results = {subject: [] for subject in subjects}
+        """A list of results for each subject."""
+        return self.in_turns([functools.partial(self.run, flags, subject, **times) for subject in subjects])
+
+    def in_turns(self, ways):
+        """A list of results for each of these functions. They take turns, and each round begins with another one."""
+        results = [[] for _ in ways]
         for nth in range(self.arguments.repeat):
-            for at in range(len(subjects)):
-                subject = subjects[(nth + at) % len(subjects)]
-                results[subject].append(self.run(flags, subject, **times))
-        return [results[subject] for subject in subjects]
+            for at in range(len(ways)):
+                which = (nth + at) % len(ways)
+                results[which].append(ways[which]())
+        return results
 
 
 def median(results, figure):

@@ -21,10 +21,10 @@ import statistics
 import sys
 
 sys.dont_write_bytecode = True
-from runs import SYNOD, Runs, at_least, at_most, cpu, median, p50, p99, tail, throughput
+from bound import bound
+from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, tail, throughput
 from tails import beginning, lingering, peak, steady
 
-TCP = ("raft-rs", "tcp")
 TLS = ("raft-rs", "tls")
 ETCD = ("etcd", None)
 # The key-value store, whose values have 100 bytes.
@@ -382,6 +382,7 @@ ROWS = [
     ("loopback-1024", "loopback, 128 B, 1,024 outstanding", 2, loopback(1024, 1.35, 0.75)),
     ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 2, loopback(16384, 1.25, 0.5)),
     ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
+    ("bound", "loopback, a protocol that costs nothing", 10, bound),
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),

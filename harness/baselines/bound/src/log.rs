@@ -1,0 +1,73 @@
+//! A file that is overwritten again and again, as the segments of Synod's WAL are: directly, with a sync for each write.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use anyhow::Context;
+use rustix::fs::{OFlags, fcntl_setfl};
+use rustix::io::{IoSlice, ReadWriteFlags, pwritev2};
+
+const PAGE_BYTES: usize = 4096;
+const FILE_BYTES_MIN: usize = 8 << 20;
+
+pub struct Log {
+    pub file: File,
+    file_bytes: usize,
+    position: usize,
+    /// Of each write, in whole pages.
+    write_bytes: usize,
+    memory: Vec<u8>,
+}
+
+impl Log {
+    /// A file without a name in `folder`, for writes of `bytes` each.
+    pub fn create(folder: &Path, bytes: usize) -> anyhow::Result<Log> {
+        let write_bytes = bytes.next_multiple_of(PAGE_BYTES);
+        let file_bytes = FILE_BYTES_MIN.next_multiple_of(write_bytes);
+        let prepare = || {
+            let file = tempfile::tempfile_in(folder)?;
+            file.write_all_at(&vec![0; file_bytes], 0)?;
+            file.sync_all()?;
+            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+            fcntl_setfl(&file, OFlags::DIRECT)?;
+            anyhow::Ok(file)
+        };
+        let unusable = || format!("--data {}: no file for direct writes", folder.display());
+        Ok(Log {
+            file: prepare().with_context(unusable)?,
+            file_bytes,
+            position: 0,
+            write_bytes,
+            memory: vec![0; write_bytes + 2 * PAGE_BYTES],
+        })
+    }
+
+    /// What the next write takes, and at least a page more.
+    pub fn buffer(&mut self) -> &mut [u8] {
+        let start = self.start();
+        &mut self.memory[start..]
+    }
+
+    pub fn write(&mut self) -> anyhow::Result<()> {
+        let pages = [IoSlice::new(
+            &self.memory[self.start()..][..self.write_bytes],
+        )];
+        let written = pwritev2(
+            &self.file,
+            &pages,
+            self.position as u64,
+            ReadWriteFlags::DSYNC,
+        )?;
+        anyhow::ensure!(
+            written == self.write_bytes,
+            "the disk took only a part of a write"
+        );
+        self.position = (self.position + written) % self.file_bytes;
+        Ok(())
+    }
+
+    fn start(&self) -> usize {
+        self.memory.as_ptr().align_offset(PAGE_BYTES)
+    }
+}
