@@ -84,6 +84,7 @@ fn listed_commands_are_run_once_and_their_data_is_kept_without_paths() {
     let folder = clone.path().join("results/published");
     std::fs::create_dir_all(&folder).expect("made");
     let contents = "page = []\n[[result]]\nname = \"one\"\ncommand = \"synod run --seconds 1 --warmup 0 --outstanding 8\"\n\
+                    [[result]]\nname = \"two\"\ncommand = \"synod run\"\nelsewhere = true\n\
                     [front]\nintroduction = \"\"\nheadline = \"one\"\nagain = \"one\"\ncalibration = \"one\"\nfairness = []\n";
     std::fs::write(folder.join("contents.toml"), contents).expect("written");
     let measure = || {
@@ -99,6 +100,8 @@ fn listed_commands_are_run_once_and_their_data_is_kept_without_paths() {
             !said[0].contains("is a path") && !said[0].contains("no data"),
             "{said:?}"
         );
+        assert!(said[1].contains("measure --only two"), "{said:?}");
+        assert!(!folder.join("two").exists());
         std::fs::read_to_string(folder.join("one/result.json")).expect("kept")
     };
     let first = measure();

@@ -3,6 +3,7 @@
 use synod_analysis::collection::Collection;
 use synod_analysis::figure::Figure;
 use synod_analysis::report::format;
+use synod_analysis::report::names::capitalised;
 use synod_analysis::report::plot::Table;
 use synod_analysis::report::view::View;
 use synod_statistics::Spread;
@@ -10,9 +11,12 @@ use synod_statistics::Spread;
 /// The throughput of each system that both results have.
 pub struct Agreement {
     pub pairs: Vec<(String, Spread, Spread)>,
-    pub minutes_apart: u64,
+    /// When or where the second one was measured: "122 minutes later", "on another machine (…)".
+    pub occasion: String,
     /// What a hypervisor took in the median run of each result.
     pub stolen_cores: [f64; 2],
+    /// Of each system in the second result: its throughput in the runs that lost most to a hypervisor, divided by that in the others.
+    pub disturbed_shares: Vec<f64>,
 }
 
 impl Agreement {
@@ -28,19 +32,33 @@ impl Agreement {
             Some((entry.series.name, cell.summary.throughput_per_s, again))
         });
         let ended = [first, second].map(|it| it.comparison.unix_time_s);
+        let [cpu, other_cpu] = [first, second].map(|it| &it.comparison.machine.cpu);
+        let occasion = match cpu == other_cpu {
+            true => format!("{} minutes later", ended[0].abs_diff(ended[1]) / 60),
+            false => format!("on another machine ({other_cpu})"),
+        };
         Agreement {
             pairs: pairs.collect(),
-            minutes_apart: ended[0].abs_diff(ended[1]) / 60,
+            occasion,
             stolen_cores: [first, second].map(stolen_cores),
+            disturbed_shares: second
+                .cells
+                .iter()
+                .filter_map(|loaded| {
+                    let results = loaded.runs.iter().map(|run| &run.result);
+                    let runs = results
+                        .filter_map(|it| Some((it.machine_use?.stolen_cores, it.throughput_per_s)));
+                    disturbed_share(runs.collect())
+                })
+                .collect(),
         }
     }
 
     pub fn table(&self) -> Table {
-        let later = format!("{} minutes later", self.minutes_apart);
         let mut table = Table::new(&[
             "System",
             "Commands/s",
-            &later,
+            &capitalised(&self.occasion),
             "Each median within the other's interval",
             "The first row ÷ it, then and later",
         ]);
@@ -68,10 +86,14 @@ impl Agreement {
             .ratios()
             .map(|[then, later]| (later / then - 1.0).abs());
         let [stolen_then, stolen_later] = self.stolen_cores;
+        let effect = Spread::of(&self.disturbed_shares).map_or(String::new(), |shares| {
+            let percent = shares.median * 100.0;
+            format!(" The half of the later runs from which it took most had {percent:.0} % of the throughput of the other half.")
+        });
         format!(
-            "Measured again {} minutes later, medians moved by up to {:.0} % and their ratios by up to {:.0} %; for {agreeing} of {} systems \
-             each median lay within the other's interval. A hypervisor took {stolen_then:.2} cores at first, and {stolen_later:.2} later.",
-            self.minutes_apart,
+            "Measured again {}, medians moved by up to {:.0} % and their ratios by up to {:.0} %; for {agreeing} of {} systems \
+             each median lay within the other's interval. A hypervisor took {stolen_then:.2} cores at first, and {stolen_later:.2} later.{effect}",
+            self.occasion,
             moved.fold(0.0, f64::max) * 100.0,
             ratios_moved.fold(0.0, f64::max) * 100.0,
             self.pairs.len()
@@ -96,6 +118,15 @@ fn stolen_cores(collection: &Collection) -> f64 {
     Spread::of(&stolen.collect::<Vec<_>>()).map_or(0.0, |spread| spread.median)
 }
 
+/// Each run has the cores that were taken from it, and its throughput. `None` if all lost the same.
+fn disturbed_share(mut runs: Vec<(f64, f64)>) -> Option<f64> {
+    runs.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let (stolen, throughputs): (Vec<f64>, Vec<f64>) = runs.into_iter().unzip();
+    let (calm, disturbed) = throughputs.split_at(throughputs.len() / 2);
+    let share = Spread::of(disturbed)?.median / Spread::of(calm)?.median;
+    (stolen.first() < stolen.last()).then_some(share)
+}
+
 fn agree(first: &Spread, second: &Spread) -> bool {
     let holds = |spread: &Spread, value: f64| (spread.low..=spread.high).contains(&value);
     holds(first, second.median) && holds(second, first.median)
@@ -114,13 +145,22 @@ mod tests {
                     ("a".into(), of(100.0), of(50.0)),
                     ("b".into(), of(200.0), of(second_later)),
                 ],
-                minutes_apart: 1,
+                occasion: String::new(),
                 stolen_cores: [0.0, 0.5],
+                disturbed_shares: Vec::new(),
             };
             agreement.sentence()
         };
         assert!(sentence(100.0).contains("up to 50 % and their ratios by up to 0 %"));
         assert!(sentence(200.0).contains("up to 50 % and their ratios by up to 50 %"));
+    }
+
+    #[test]
+    fn runs_are_divided_by_what_was_taken_and_not_by_their_speed() {
+        let share = |stolen: [f64; 2]| disturbed_share(vec![(stolen[0], 50.0), (stolen[1], 100.0)]);
+        assert_eq!(share([0.5, 0.1]), Some(0.5));
+        assert_eq!(share([0.1, 0.5]), Some(2.0));
+        assert_eq!(share([0.0, 0.0]), None);
     }
 
     #[test]

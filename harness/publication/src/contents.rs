@@ -28,6 +28,9 @@ pub struct Listed {
     pub name: String,
     /// Without `--out` and `--name`.
     pub command: String,
+    /// It belongs on another machine than the rest, and is measured only when it is asked for by name.
+    #[serde(default)]
+    pub elsewhere: bool,
 }
 
 /// What the front page answers from.

@@ -30,7 +30,8 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
     for listed in &contents.results {
         let words = words(listed, &out, can_run)
             .map_err(|why| usage(format!("{}: `{}`: {why}", file.display(), listed.command)))?;
-        if arguments.only.is_empty() || arguments.only.contains(&listed.name) {
+        if (arguments.only.is_empty() && !listed.elsewhere) || arguments.only.contains(&listed.name)
+        {
             commands.push((&listed.name, words));
         }
     }
@@ -46,6 +47,14 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
         measure(words, &measured)?;
         expect_trust(&measured)?;
         kept::copy(&measured, &arguments.folder.join(name))?;
+    }
+    let elsewhere = contents.results.iter().filter(|listed| listed.elsewhere);
+    let elsewhere: Vec<&str> = elsewhere.map(|listed| &*listed.name).collect();
+    if arguments.only.is_empty() && !elsewhere.is_empty() {
+        progress.step(&format!(
+            "\nleft for a second machine, with the same commit: synod publish measure --only {}",
+            elsewhere.join(",")
+        ));
     }
     check::run(&arguments.folder, false, can_run)
 }
