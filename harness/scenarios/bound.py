@@ -3,10 +3,9 @@
 import functools
 import json
 import pathlib
-import statistics
 import subprocess
 
-from runs import SYNOD, TCP, cpu, median, p50, throughput
+from runs import SYNOD, TCP, cpu, median, p50, summary, throughput
 
 MANIFEST = pathlib.Path(__file__).resolve().parent.parent / "baselines" / "Cargo.toml"
 # Commands in flight, their size, and the settings that are tried. The best one counts, for each figure by itself.
@@ -27,11 +26,6 @@ def without_protocol(arguments, flags):
     if done.returncode:
         raise SystemExit(f"{' '.join(command)} failed")
     return json.loads(done.stdout)
-
-
-def summary(values):
-    values = sorted(round(value, 2) for value in values)
-    return {"value": statistics.median(values), "range": [values[0], values[-1]]}
 
 
 def bound(runs):

@@ -77,6 +77,11 @@ def median(results, figure):
     return statistics.median(figure(result) for result in results)
 
 
+def summary(values):
+    values = sorted(round(value, 2) for value in values)
+    return {"value": statistics.median(values), "range": [values[0], values[-1]]}
+
+
 def throughput(result):
     return result["throughput_per_s"]
 

@@ -22,7 +22,7 @@ import sys
 
 sys.dont_write_bytecode = True
 from bound import bound
-from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, tail, throughput
+from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, summary, tail, throughput
 from tails import beginning, lingering, peak, steady
 
 TLS = ("raft-rs", "tls")
@@ -230,8 +230,7 @@ def thrift(runs):
     for name, load in {**loads, "5 replicas": ["--replicas", 5], "3-az": ["--network", "3-az", "--rate", 2000]}.items():
         pairs = [[runs.run([*load, *off], seconds=2, warmup=1) for off in ([], ["--no-thrift"])] for _ in range(runs.arguments.repeat)]
         for figure in (throughput, p50, p99, cpu):
-            ratios = sorted(round(figure(on) / figure(off), 2) for on, off in pairs)
-            figures[f"{name}: {figure.__name__}"] = {"value": statistics.median(ratios), "range": [ratios[0], ratios[-1]]}
+            figures[f"{name}: {figure.__name__}"] = summary(figure(on) / figure(off) for on, off in pairs)
     return figures
 
 
