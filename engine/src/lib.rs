@@ -146,6 +146,7 @@ pub mod output;
 #[doc(hidden)]
 pub mod paxos;
 pub mod queries;
+pub mod queue;
 pub mod quorum;
 pub mod random;
 pub mod recovery;

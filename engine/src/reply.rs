@@ -14,6 +14,9 @@ pub const REPLIES_BYTES_MAX: usize = 4 << 20;
 /// reason.
 pub const SLOT_REPLIES_BYTES_MAX: usize = 64 << 20;
 
+/// To copy so much costs no more than to share it.
+const COPIED_BYTES_MAX: usize = 256;
+
 /// The reply of one command, written by its state machine. If it does not fit, it is dropped as a whole and remains
 /// empty, whatever else is written to it.
 pub struct Reply<'a> {
@@ -149,6 +152,15 @@ impl RepliesFrame<'_> {
         buffer[Self::COUNT_AT..Self::BYTES_AT].copy_from_slice(&self.count.to_le_bytes());
         buffer[Self::BYTES_AT..Self::ITEMS_AT].copy_from_slice(&items.to_le_bytes());
         Bytes::copy_from_slice(buffer)
+    }
+}
+
+/// A frame to be kept for long. A short one is copied: a clone would share a counter with it, which is no longer in the cache of the CPU
+/// when the clone is dropped.
+pub(crate) fn copy_to_keep(frame: &Bytes) -> Bytes {
+    match frame.len() <= COPIED_BYTES_MAX {
+        true => Bytes::copy_from_slice(frame),
+        false => frame.clone(),
     }
 }
 

@@ -19,7 +19,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::entry::Entry;
 use crate::ids::{CommandNumber, IdMap, Owner, SessionId, Slot};
-use crate::reply::{RepliesFrame, Scratch};
+use crate::queue::Queue;
+use crate::reply::{RepliesFrame, Scratch, copy_to_keep};
 use crate::seams::{PREFETCH_MAX, StateMachine};
 use crate::walk::{SnapshotWalk, Stamp};
 use crate::wire::client::Request;
@@ -93,7 +94,7 @@ struct Session {
     /// The rank under which it is still listed, if it was active since.
     outdated_rank: Option<Rank>,
     /// Encoded replies to commands that the client has not acknowledged yet, in order.
-    replies: VecDeque<CachedFrame>,
+    replies: Queue<CachedFrame>,
     reply_bytes: usize,
     stamp: Stamp,
 }
@@ -207,7 +208,7 @@ impl Sessions {
         let from = begin.max(first);
         let mut frames = Vec::new();
         let mut next = from;
-        for cached in session.replies.range(at..) {
+        for cached in session.replies.iter().skip(at) {
             if next >= end {
                 break;
             }
@@ -351,7 +352,7 @@ impl Sessions {
             acknowledged: CommandNumber(0),
             active: slot,
             outdated_rank: None,
-            replies: VecDeque::new(),
+            replies: Queue::default(),
             reply_bytes: 0,
             stamp: self.walk.stamp(),
         };
@@ -443,7 +444,7 @@ impl Session {
         let frame = frame.finish();
         counters.commands_applied += fresh;
         self.last = next.plus(fresh as u32 - 1);
-        self.remember(frame.clone());
+        self.remember(copy_to_keep(&frame));
         ApplyOutcome::Executed(frame)
     }
 

@@ -1,10 +1,9 @@
 //! The unanswered commands of a session, in the runs in which they were submitted.
 
-use std::collections::VecDeque;
-
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::ids::{CommandNumber, SessionId, Time};
+use crate::queue::Queue;
 use crate::wire::client::{ClientMessage, LENGTH_BYTES, Queries, ReadMode, Request};
 use crate::wire::{FRAME_PREFIX_BYTES, Frame};
 
@@ -27,7 +26,7 @@ pub struct Run {
 
 /// Consecutive runs, from the first unanswered command to the last one submitted.
 pub struct Runs {
-    runs: VecDeque<Run>,
+    runs: Queue<Run>,
     bytes: usize,
     /// How many of the first runs were already reported as late.
     expired: usize,
@@ -46,7 +45,7 @@ impl Run {
 impl Runs {
     pub fn new(first: CommandNumber) -> Runs {
         Runs {
-            runs: VecDeque::new(),
+            runs: Queue::default(),
             bytes: 0,
             expired: 0,
             acknowledged: first,
@@ -119,7 +118,7 @@ impl Runs {
     }
 
     pub fn clear(&mut self) {
-        self.runs.clear();
+        self.runs = Queue::default();
         self.bytes = 0;
         self.expired = 0;
         self.acknowledged = self.next;
@@ -203,7 +202,7 @@ impl Runs {
         let mut whole = head;
         whole.reserve(bytes);
         whole.put_slice(&commands);
-        for run in self.runs.range(at + 1..end) {
+        for run in self.runs.iter().take(end).skip(at + 1) {
             whole.put_slice(&run.commands);
         }
         let head = whole.freeze();

@@ -8,11 +8,10 @@ mod answers;
 mod held;
 mod queries;
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 
 use crate::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
+use crate::queue::Queue;
 use crate::wire::Frame;
 use crate::wire::client::{ClientMessage, ReadMode, ServerMessage};
 
@@ -92,7 +91,7 @@ pub struct Session {
     attaching: bool,
     /// Nothing has come back for too long: until something does, only the oldest request is sent.
     probing: bool,
-    events: VecDeque<Event>,
+    events: Queue<Event>,
     counters: SessionCounters,
 }
 
@@ -122,7 +121,7 @@ impl Session {
             attach_due: false,
             attaching: false,
             probing: false,
-            events: VecDeque::new(),
+            events: Queue::default(),
             counters: SessionCounters::default(),
         }
     }

@@ -1,12 +1,12 @@
 //! Snapshots of the session table: written in steps while commands continue to execute, and restored.
 
-use std::collections::VecDeque;
 use std::iter::Rev;
 use std::vec::IntoIter;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::ids::{CommandNumber, Owner, SessionId, Slot};
+use crate::queue::Queue;
 use crate::walk::{SnapshotWalk, Stamp};
 
 use super::{CachedFrame, SESSION_REPLY_BYTES_MAX, SESSIONS_MAX, Session, Sessions};
@@ -84,7 +84,7 @@ impl Session {
         out.put_u64_le(self.acknowledged.0);
         out.put_u64_le(self.active.0);
         out.put_u32_le(self.replies.len() as u32);
-        for cached in &self.replies {
+        for cached in self.replies.iter() {
             out.put_u64_le(cached.end.0);
             out.put_u32_le(cached.frame.len() as u32);
             out.put_slice(&cached.frame);
@@ -103,7 +103,7 @@ impl Session {
             acknowledged: CommandNumber(from.get_u64_le()),
             active: Slot(from.get_u64_le()),
             outdated_rank: None,
-            replies: VecDeque::new(),
+            replies: Queue::default(),
             reply_bytes: 0,
             stamp: Stamp::default(),
         };

@@ -298,7 +298,7 @@ fn check_run(mut rest: &[u8], count: u32) -> Result<(), DecodeError> {
 impl ClientMessage {
     /// The complete frame, including the length prefix.
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new();
+        let mut out = BytesMut::with_capacity(LENGTH_BYTES + 1 + REQUEST_HEADER_BYTES);
         out.put_u32_le(0);
         match self {
             ClientMessage::Open { token } => {

@@ -88,7 +88,7 @@ pub const BUGS: &[Bug] = &[
                      acknowledged: request.acknowledged, \
                      active: slot, \
                      outdated_rank: None, \
-                     replies: VecDeque::new(), \
+                     replies: Queue::default(), \
                      reply_bytes: 0, \
                      stamp: self.walk.stamp(), \
                  }; \

@@ -107,8 +107,8 @@ pub const BUGS: &[Bug] = &[
             edit(WALK, "out.put_u32_le(«self.replies.len() as u32»);", "0"),
             edit(
                 WALK,
-                "for cached in «&self.replies» {",
-                "&*Box::leak(Box::new(VecDeque::new()))",
+                "for cached in «self.replies.iter()» {",
+                "Box::leak(Box::new(Queue::default())).iter()",
             ),
         ],
     ),
