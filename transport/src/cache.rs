@@ -1,16 +1,48 @@
-//! Asking the CPU for memory before it is needed.
+//! Asking the CPU for memory before it is needed. See docs/decisions/48-cold-connections.md.
 
 /// The size of a cache line on the CPUs that servers have.
 const LINE_BYTES: usize = 64;
 /// The cache that is nearest to the core.
 const NEAREST: i32 = 0;
 
-/// Begins to load all of `value`, but not what it points to. Code that finds its fields missing one after the other waits for the
-/// memory each time. Asked for at once, they arrive together.
-pub fn prefetch<T: ?Sized>(value: &T) {
-    let first = std::ptr::from_ref(value).cast::<u8>();
-    // The value need not begin with a line, so it may reach into one more.
-    for offset in (0..size_of_val(value) + LINE_BYTES - 1).step_by(LINE_BYTES) {
-        branches::prefetch_read_data::<u8, NEAREST>(first.wrapping_add(offset));
+/// Something that knows which memory it is going to need, besides its own.
+pub trait Prefetch {
+    /// Begins to load that memory, without waiting for any of it.
+    fn prefetch(&self);
+}
+
+/// Where a value was in memory. It is never read through this, so it may have moved or ended since: that only wastes a prefetch.
+///
+/// Code that follows pointers to memory outside of the cache waits for one after the other. If it remembers where they led, it can
+/// ask for everything at once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Region {
+    pub address: usize,
+    pub bytes: usize,
+}
+
+impl Region {
+    /// All of `value`, but not what it points to.
+    pub fn of<T: ?Sized>(value: &T) -> Region {
+        Region {
+            address: std::ptr::from_ref(value).addr(),
+            bytes: size_of_val(value),
+        }
+    }
+}
+
+impl Prefetch for Region {
+    fn prefetch(&self) {
+        let end = self.address + self.bytes;
+        for line in self.address / LINE_BYTES..end.div_ceil(LINE_BYTES) {
+            let line = std::ptr::without_provenance(line * LINE_BYTES);
+            branches::prefetch_read_data::<u8, NEAREST>(line);
+        }
+    }
+}
+
+impl Prefetch for [Region] {
+    fn prefetch(&self) {
+        self.iter().for_each(Region::prefetch);
     }
 }

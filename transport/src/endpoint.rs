@@ -166,19 +166,18 @@ fn dialling_transport(role: Role, discovery: Discovery) -> Arc<QuicConfig> {
 /// The settings of a connection that the event loop initiates to a peer, on a path of which something is known.
 pub fn link_transport(discovery: Discovery) -> Arc<QuicConfig> {
     let mut transport = quic_config(Role::Peer, discovery.between_replicas());
-    transport.ack_frequency_config(Some(patient_ack_frequency(Role::Peer, 0)));
+    transport.ack_frequency_config(Some(patient_ack_frequency(Role::Peer, false)));
     Arc::new(transport)
 }
 
 /// The same for the client library, which leaves the idle timeout to the replica, and shows by itself that it is alive.
-/// `others` is the number of connections that its process has already.
-pub fn line_transport(discovery: Discovery, others: usize) -> Arc<QuicConfig> {
-    let mut transport = quic_config(Role::Client, discovery);
+pub fn line_transport(caller: Role, discovery: Discovery, is_crowded: bool) -> QuicConfig {
+    let mut transport = quic_config(caller, discovery);
     transport
-        .ack_frequency_config(Some(patient_ack_frequency(Role::Client, others)))
+        .ack_frequency_config(Some(patient_ack_frequency(caller, is_crowded)))
         .max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)))
         .keep_alive_interval(None);
-    Arc::new(transport)
+    transport
 }
 
 /// The configuration for accepting connections.
@@ -198,15 +197,14 @@ pub fn server_config(
     Ok(config)
 }
 
-/// The settings of a connection that the event loop accepts, on a path of which something is known, beside so many clients. `caller`
-/// is a guess.
-pub fn accepting_transport(caller: Role, discovery: Discovery, clients: usize) -> Arc<QuicConfig> {
+/// The settings of a connection that the event loop accepts, on a path of which something is known. `caller` is a guess.
+pub fn accepting_transport(caller: Role, discovery: Discovery, is_crowded: bool) -> QuicConfig {
     let mut transport = stranger_config(caller, discovery);
-    transport.ack_frequency_config(Some(patient_ack_frequency(caller, clients)));
-    if clients >= CROWD_FROM {
+    transport.ack_frequency_config(Some(patient_ack_frequency(caller, is_crowded)));
+    if is_crowded {
         transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
     }
-    Arc::new(transport)
+    transport
 }
 
 fn stranger_config(caller: Role, discovery: Discovery) -> QuicConfig {
@@ -310,12 +308,12 @@ fn ack_frequency(role: Role) -> AckFrequencyConfig {
     config
 }
 
-/// The same for a connection without tasks, beside so many of clients.
-fn patient_ack_frequency(role: Role, clients: usize) -> AckFrequencyConfig {
+/// The same for a connection without tasks.
+fn patient_ack_frequency(role: Role, is_crowded: bool) -> AckFrequencyConfig {
     let mut config = ack_frequency(role);
     config.max_ack_delay(Some(match role {
         Role::Peer => ANSWERED_ACK_DELAY,
-        Role::Client if clients >= CROWD_FROM => CROWD_ACK_DELAY,
+        Role::Client if is_crowded => CROWD_ACK_DELAY,
         Role::Client => CLIENT_ACK_DELAY,
     }));
     config

@@ -132,7 +132,7 @@ impl OutQueue {
     fn take(&self, chunks: &mut Vec<Bytes>) -> u64 {
         chunks.clear();
         let mut state = self.lock();
-        state.buffer.take(chunks);
+        chunks.extend(std::iter::from_fn(|| state.buffer.take()));
         state.frames
     }
 

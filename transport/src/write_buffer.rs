@@ -1,48 +1,68 @@
 //! Frames waiting to be written to a stream, combined so that QUIC receives a few large chunks.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use synod_engine::queue::Queue;
 
 /// Shorter pieces are copied to the tail buffer, longer ones are passed on by reference. Copying this much is cheaper
 /// than another chunk in quinn's send buffer, where every lookup scans all chunks.
 const COPY_BYTES_MAX: usize = 4 * 1024;
 /// At this size, a new tail buffer is started.
 const TAIL_BYTES: usize = 64 * 1024;
-/// The initial size of a tail buffer. Most turns only send a few small frames.
-const TAIL_BYTES_FIRST: usize = 4 * 1024;
 
+/// It keeps no tail buffer from one turn to the next: with thousands of streams, that would be outside of the cache each time.
 #[derive(Default)]
 pub struct WriteBuffer {
-    chunks: Vec<Bytes>,
-    tail: BytesMut,
+    chunks: Queue<Bytes>,
+    tail: Vec<u8>,
+    /// The length of the last tail buffer. The next one is probably as long.
+    expected_bytes: usize,
 }
 
 impl WriteBuffer {
     pub fn put(&mut self, piece: &Bytes) {
         if piece.len() >= COPY_BYTES_MAX {
             self.close_tail();
-            self.chunks.push(piece.clone());
+            self.chunks.push_back(piece.clone());
             return;
         }
         if self.tail.len() + piece.len() > TAIL_BYTES {
             self.close_tail();
         }
-        if self.tail.capacity() == 0 {
-            self.tail.reserve(TAIL_BYTES_FIRST);
+        if self.tail.is_empty() && !piece.is_empty() {
+            self.tail = Vec::with_capacity(self.expected_bytes.max(piece.len()));
         }
         self.tail.extend_from_slice(piece);
     }
 
-    /// Moves everything to `chunks`, which must be empty.
-    pub fn take(&mut self, chunks: &mut Vec<Bytes>) {
-        assert!(chunks.is_empty(), "earlier chunks would be lost");
-        self.close_tail();
-        std::mem::swap(&mut self.chunks, chunks);
+    /// Removes the oldest chunk.
+    pub fn take(&mut self) -> Option<Bytes> {
+        if self.chunks.is_empty() {
+            self.close_tail();
+        }
+        self.chunks.pop_front()
     }
 
     fn close_tail(&mut self) {
         if !self.tail.is_empty() {
-            let chunk = self.tail.split().freeze();
-            self.chunks.push(chunk);
+            self.expected_bytes = self.tail.len();
+            self.chunks.push_back(std::mem::take(&mut self.tail).into());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_frame_keeps_no_more_than_its_own_bytes() {
+        let mut buffer = WriteBuffer::default();
+        let capacities = [40, 40, 3_000, 40, 40].map(|bytes| {
+            buffer.put(&vec![0; bytes].into());
+            let chunk = buffer.take().unwrap().try_into_mut();
+            chunk.expect("nobody else holds it").capacity()
+        });
+        assert_eq!(capacities, [40, 40, 3_000, 3_000, 40]);
+        assert_eq!(buffer.tail.capacity(), 0);
     }
 }

@@ -1,5 +1,7 @@
 //! What comes back to a client that submits runs.
 
+use std::task::{Context, Poll};
+
 use bytes::Bytes;
 use synod_engine::ids::CommandNumber;
 use synod_engine::wire::client::{Answers, Replies};
@@ -30,7 +32,7 @@ impl Client {
         self.shared().change(|core| {
             let member = core.member(self.at);
             member.ask_in_runs()?;
-            let commands_max = self.config().outstanding_max;
+            let commands_max = self.outstanding_max;
             let outstanding = member.session.outstanding_queries() + member.ready_queries;
             if outstanding + u64::from(count) > u64::from(commands_max) {
                 return Err(ClientError::WouldExceed { commands_max });
@@ -45,40 +47,40 @@ impl Client {
     /// answers. [`ClientError::Timeout`] reports a late run of commands once, and its replies may still follow. To be called by
     /// one task at a time.
     pub async fn arrived(&self) -> Result<Arrived, ClientError> {
-        loop {
-            {
-                let mut core = self.shared().lock();
-                let member = core.member(self.at);
-                member.enter(Mode::Runs)?;
-                match member.ready.pop_front() {
-                    Some(Ready::Replies(replies)) => {
-                        member.ready_commands -= u64::from(replies.count);
-                        return Ok(Arrived::Replies(replies));
-                    }
-                    Some(Ready::Answers(answers)) => {
-                        member.ready_queries -= u64::from(answers.count);
-                        return Ok(Arrived::Answers(answers));
-                    }
-                    Some(Ready::Held { end }) => return Ok(Arrived::Held { end }),
-                    Some(Ready::TimedOut { first, count }) => {
-                        return Err(ClientError::Timeout { first, count });
-                    }
-                    Some(Ready::Gone { first, count }) => {
-                        member.ready_commands -= u64::from(count);
-                        return Err(ClientError::ReplyGone { first, count });
-                    }
-                    Some(Ready::Unanswered) => {
-                        drop(core);
-                        let detail = self.describe_failures();
-                        return Err(ClientError::Unanswered { detail });
-                    }
-                    None => {}
-                }
-                if let Some(failure) = &member.failed {
-                    return Err(failure.clone().into());
-                }
+        std::future::poll_fn(|context| self.poll_arrived(context)).await
+    }
+
+    fn poll_arrived(&self, context: &Context<'_>) -> Poll<Result<Arrived, ClientError>> {
+        let mut core = self.shared().lock();
+        let member = core.member(self.at);
+        member.enter(Mode::Runs)?;
+        let Some(ready) = member.ready.pop_front() else {
+            if let Some(failure) = &member.failed {
+                return Poll::Ready(Err(failure.clone().into()));
             }
-            self.news.ready.notified().await;
-        }
+            member.waiting = Some(context.waker().clone());
+            return Poll::Pending;
+        };
+        Poll::Ready(match ready {
+            Ready::Replies(replies) => {
+                member.ready_commands -= u64::from(replies.count);
+                Ok(Arrived::Replies(replies))
+            }
+            Ready::Answers(answers) => {
+                member.ready_queries -= u64::from(answers.count);
+                Ok(Arrived::Answers(answers))
+            }
+            Ready::Held { end } => Ok(Arrived::Held { end }),
+            Ready::TimedOut { first, count } => Err(ClientError::Timeout { first, count }),
+            Ready::Gone { first, count } => {
+                member.ready_commands -= u64::from(count);
+                Err(ClientError::ReplyGone { first, count })
+            }
+            Ready::Unanswered => {
+                drop(core);
+                let detail = self.describe_failures();
+                Err(ClientError::Unanswered { detail })
+            }
+        })
     }
 }

@@ -13,7 +13,8 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use super::keep_alive::{Due, KeepAlive, LOOK_EVERY};
 use super::orders::{Call, Callee};
 use super::refusal::Refusal;
-use super::shared::{QUEUE_BYTES_LIMIT, Shared};
+use super::shared::{Footprint, QUEUE_BYTES_LIMIT, Shared};
+use crate::cache::Prefetch;
 use crate::clock::Clock;
 use crate::close;
 use crate::driver::end::End;
@@ -22,7 +23,6 @@ use crate::handshake::{HELLO_FRAME_BYTES_MAX, HandshakeError, Local, PATIENT_HAN
 use crate::hello::Hello;
 use crate::rate_limited_log;
 use crate::tickets::expect_unexpired;
-use crate::total::Total;
 use crate::version::Role;
 
 /// Bytes read before they are passed on.
@@ -38,6 +38,8 @@ pub struct Line {
     local: Local,
     clock: Clock,
     clients: Arc<Shared>,
+    /// What its clients needed for the last messages.
+    footprint: Footprint,
     stage: Stage,
     /// Told when the port of the replica refuses packets.
     doubted: Arc<Notify>,
@@ -60,12 +62,23 @@ enum Stage {
         at: usize,
         ended: oneshot::Sender<(String, Refusal)>,
         input: InStream,
-        frames: Vec<Bytes>,
-        messages: Vec<ServerMessage>,
         keep_alive: KeepAlive,
     },
     /// It has ended, and QUIC only tells the other side.
     Closed,
+}
+
+/// Buffers in which all connections read, one after the other.
+#[derive(Default)]
+pub struct Scratch {
+    frames: Vec<Bytes>,
+    messages: Vec<ServerMessage>,
+}
+
+impl Prefetch for Line {
+    fn prefetch(&self) {
+        self.footprint.prefetch();
+    }
 }
 
 impl Line {
@@ -85,6 +98,7 @@ impl Line {
             local,
             clock,
             clients,
+            footprint: Footprint::default(),
             stage: Stage::Calling {
                 answered: call.answered,
                 ended: call.ended,
@@ -136,7 +150,7 @@ impl Line {
         if let Stage::Calling { streams, .. } = &mut self.stage
             && let Some(id) = quic.streams().open(Dir::Bi)
         {
-            let mut out = OutStream::new(id, QUEUE_BYTES_LIMIT, Total::default());
+            let mut out = OutStream::new(id, QUEUE_BYTES_LIMIT, None);
             self.local = self.local.on(quic.crypto_session().handshake_data());
             let has_room = out.push(&self.local.hello().encode(), &Bytes::new());
             assert!(has_room, "an empty queue accepts anything");
@@ -178,8 +192,6 @@ impl Line {
             at,
             ended,
             input,
-            frames: Vec::new(),
-            messages: Vec::new(),
             keep_alive: KeepAlive::of(quic),
         };
         Ok(true)
@@ -190,17 +202,14 @@ impl Line {
     pub fn read(
         &mut self,
         quic: &mut Connection,
+        Scratch { frames, messages }: &mut Scratch,
         mut sends: impl FnMut(usize),
     ) -> Result<Option<Instant>, End> {
-        let Stage::Up {
-            input,
-            frames,
-            messages,
-            ..
-        } = &mut self.stage
-        else {
+        let Stage::Up { input, .. } = &mut self.stage else {
             return Ok(None);
         };
+        // Another connection may have ended on a malformed frame, with messages before it.
+        messages.clear();
         let mut deadline = None;
         loop {
             let more = input.many(quic, READ_BYTES, frames);
@@ -211,7 +220,8 @@ impl Line {
                 })?);
             }
             if !messages.is_empty() {
-                deadline = self.clients.received(self.replica, messages, &mut sends);
+                (deadline, self.footprint) =
+                    self.clients.received(self.replica, messages, &mut sends);
             }
             if !more.map_err(|error| End::Violation(error.to_string()))? {
                 return Ok(deadline);

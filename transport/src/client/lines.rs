@@ -8,7 +8,7 @@ use std::time::Instant;
 use quinn_proto::{ConnectionHandle, Transmit, VarInt};
 
 use super::keep_alive::{LOOK_EVERY, on_tick};
-use super::line::Line;
+use super::line::{Line, Scratch};
 use super::orders::Call;
 use super::shared::Shared;
 use crate::driver::connections::{Came, Connection, Connections};
@@ -20,6 +20,7 @@ use crate::handshake::HandshakeError;
 use crate::identity::replica_name;
 use crate::limits::FRAGMENTS_FROM_BYTES_PER_S;
 use crate::paths::Paths;
+use crate::settings_cache::SettingsCache;
 use crate::version::Role;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, such an answer may be lost.
@@ -45,6 +46,8 @@ pub struct Lines {
     /// The connection of each call that has not ended.
     calls: HashMap<u64, usize>,
     paths: Paths,
+    settings: SettingsCache,
+    scratch: Scratch,
     responses: VecDeque<(usize, Transmit, Vec<u8>)>,
     /// When to look at clients again, numbered because several may have the same time.
     alarms: BTreeMap<(Instant, u64), Arc<Shared>>,
@@ -72,6 +75,8 @@ impl Lines {
             unread: VecDeque::new(),
             calls: HashMap::new(),
             paths,
+            settings: SettingsCache::new(endpoint::line_transport),
+            scratch: Scratch::default(),
             responses: VecDeque::new(),
             alarms: BTreeMap::new(),
             last_alarm: 0,
@@ -184,7 +189,7 @@ impl Lines {
         let rate = is_one_of_few.then_some(FRAGMENTS_FROM_BYTES_PER_S);
         let (discovery, fragmentation) = Fragmentation::plan(discovery, Role::Client, rate, now);
         let mut config = to.config.clone();
-        config.transport_config(endpoint::line_transport(discovery, self.calls.len()));
+        config.transport_config(self.settings.get(Role::Client, discovery, self.calls.len()));
         match self
             .connections
             .quic
@@ -358,10 +363,9 @@ impl Lines {
         if stage.advance(at, quic)? {
             *limit = Some((self.now + LOOK_EVERY, LOOK_EVERY));
         }
-        let clients = Arc::clone(stage.clients());
         let connections = &mut self.connections;
-        let deadline = stage.read(quic, |at| connections.note_output(at))?;
-        self.schedule(&clients, deadline);
+        let deadline = stage.read(quic, &mut self.scratch, |at| connections.note_output(at))?;
+        self.schedule(stage.clients(), deadline);
         Ok(())
     }
 

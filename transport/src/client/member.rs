@@ -2,10 +2,12 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::task::Waker;
 
 use bytes::Bytes;
 use synod_engine::client::{Event, Session, SessionError};
 use synod_engine::ids::{CommandNumber, SessionId, Time};
+use synod_engine::queue::Queue;
 use synod_engine::wire::client::{Answers, LENGTH_BYTES, Replies, runs};
 use tokio::sync::{Notify, oneshot};
 
@@ -17,7 +19,9 @@ pub struct Member {
     /// The token that opens the session.
     pub token: u64,
     /// The results for [`super::Client::replies`].
-    pub ready: VecDeque<Ready>,
+    pub ready: Queue<Ready>,
+    /// The task that waits for one of them, or for the end of the session.
+    pub waiting: Option<Waker>,
     /// The number of commands in `ready`, which count as outstanding until they are taken.
     pub ready_commands: u64,
     /// The same of queries.
@@ -34,7 +38,8 @@ pub struct Member {
     pub failed: Option<SessionError>,
     /// Connections that were re-established, each counted by one of the clients that share it.
     pub reconnects: u64,
-    pub news: Arc<News>,
+    /// Told when the session was opened or closed, or a connection has changed.
+    pub changed: Arc<Notify>,
     /// The entry among the timers.
     pub wake_at: Option<Time>,
     /// Its session, as long as the client exists.
@@ -47,15 +52,6 @@ pub struct Member {
 
 /// The tasks that wait for a reply, by the number of their command.
 pub type Calls<T> = VecDeque<(CommandNumber, oneshot::Sender<Result<T, ClientError>>)>;
-
-/// Wakes the tasks that use a client.
-#[derive(Default)]
-pub struct News {
-    /// There are replies, a timeout, or the end of the session.
-    pub ready: Notify,
-    /// The session was opened or closed, or a connection has changed.
-    pub changed: Notify,
-}
 
 pub enum Ready {
     Replies(Replies),
@@ -87,7 +83,8 @@ impl Member {
         Member {
             session,
             token,
-            ready: VecDeque::new(),
+            ready: Queue::default(),
+            waiting: None,
             ready_commands: 0,
             ready_queries: 0,
             calls: VecDeque::new(),
@@ -97,7 +94,7 @@ impl Member {
             asks_in_runs: false,
             failed: None,
             reconnects: 0,
-            news: Arc::default(),
+            changed: Arc::default(),
             wake_at: None,
             opened: None,
             is_pending: false,
@@ -148,11 +145,11 @@ impl Member {
     pub fn deliver(&mut self) {
         while let Some(event) = self.session.event() {
             if matches!(event, Event::Opened | Event::Closed | Event::Failed(_)) {
-                self.news.changed.notify_waiters();
+                self.changed.notify_waiters();
             }
             self.handle(event);
-            if self.mode != Some(Mode::Calls) {
-                self.news.ready.notify_one();
+            if let Some(waiting) = self.waiting.take() {
+                waiting.wake();
             }
         }
     }

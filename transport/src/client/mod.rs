@@ -36,11 +36,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::client::{Session, SessionConfig, SubmitError};
 use synod_engine::ids::{ClusterId, CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::wire::client::{LENGTH_BYTES, ReadMode, ReplicaStatus, Replies};
+use tokio::sync::Notify;
 
 use self::connections::Connections;
-use self::member::{Member, Mode, News};
+use self::member::{Member, Mode};
 use self::shared::Shared;
 use crate::address::Address;
+use crate::cache::{Prefetch, Region};
 use crate::identity::Identity;
 use crate::lookup::Resolver;
 
@@ -122,9 +124,13 @@ impl ClientCounters {
 /// executed after it.
 pub struct Client {
     connections: Arc<Connections>,
+    /// What each command needs of the connections, so that it does not wait for their memory.
+    shared: Arc<Shared>,
+    outstanding_max: u32,
+    footprint: [Region; 2],
     /// Its number among the clients that share the connections.
     at: usize,
-    news: Arc<News>,
+    changed: Arc<Notify>,
 }
 
 impl Client {
@@ -196,7 +202,7 @@ impl Client {
         self.shared().change(|core| {
             let member = core.member(self.at);
             member.enter(Mode::Runs)?;
-            let commands_max = self.config().outstanding_max;
+            let commands_max = self.outstanding_max;
             let outstanding = member.session.outstanding() + member.ready_commands;
             if outstanding + u64::from(count) > u64::from(commands_max) {
                 return Err(ClientError::WouldExceed { commands_max });
@@ -211,6 +217,8 @@ impl Client {
     /// [`ClientConfig::outstanding_max`] allows, and more commands would only wait in this process. Whoever has more can refuse
     /// them while they are new.
     pub fn room(&self) -> u32 {
+        // Whoever asks is about to submit.
+        self.footprint.prefetch();
         let mut core = self.shared().lock();
         let member = core.member(self.at);
         let room = member.session.room().saturating_sub(member.ready_commands);
@@ -235,7 +243,7 @@ impl Client {
         }
         let asking = async {
             loop {
-                let changed = self.news.changed.notified();
+                let changed = self.changed.notified();
                 let asked = self.shared().change(|core| core.ask_status(replica));
                 match asked {
                     // If the connection breaks before the answer arrives, the request is repeated.
@@ -299,7 +307,7 @@ impl Client {
             return;
         }
         loop {
-            let changed = self.news.changed.notified();
+            let changed = self.changed.notified();
             if self.session().is_none() {
                 return;
             }
@@ -315,12 +323,17 @@ impl Client {
             false => Session::new(config),
         };
         let member = Member::new(session, token);
-        let news = Arc::clone(&member.news);
+        let changed = Arc::clone(&member.changed);
         let at = connections.shared.join(member);
+        let shared = Arc::clone(&connections.shared);
+        let footprint = [Region::of(&*shared), Region::of(shared.lock().member(at))];
         Ok(Client {
+            shared,
+            outstanding_max: connections.config.outstanding_max,
+            footprint,
             connections,
             at,
-            news,
+            changed,
         })
     }
 
@@ -334,7 +347,7 @@ impl Client {
 
     async fn opened(&self) -> Result<(), ClientError> {
         loop {
-            let changed = self.news.changed.notified();
+            let changed = self.changed.notified();
             {
                 let mut core = self.shared().lock();
                 let member = core.member(self.at);
@@ -354,7 +367,7 @@ impl Client {
     }
 
     fn shared(&self) -> &Arc<Shared> {
-        &self.connections.shared
+        &self.shared
     }
 
     fn config(&self) -> &ClientConfig {

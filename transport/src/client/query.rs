@@ -41,7 +41,7 @@ impl Client {
             Ok::<(), ClientError>(())
         })?;
         loop {
-            let changed = self.news.changed.notified();
+            let changed = self.changed.notified();
             if self.shared().lock().is_refused_for_good() {
                 return Err(self.turned_away());
             }

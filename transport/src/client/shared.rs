@@ -3,6 +3,7 @@
 //! Whatever happens to a client puts it on a list, and everything on the list is dealt with at once: the requests of many
 //! clients go to a replica with one wake-up, and its replies to them come back the same way.
 
+mod footprint;
 mod leader;
 mod learned;
 
@@ -26,6 +27,7 @@ use super::replica::ReplicaState;
 use super::search::Search;
 use crate::address::Address;
 use crate::driver::streams::OutStream;
+pub use footprint::Footprint;
 use leader::News;
 
 /// The sessions are asked for more frames only if fewer bytes than this are queued for a replica. What remains in a
@@ -137,20 +139,21 @@ impl Shared {
         self.finish(core, sends)
     }
 
-    /// Handles messages from a replica. The rest is that of [`Shared::drive`].
+    /// Handles messages from a replica, and tells which memory that needed. The rest is that of [`Shared::drive`].
     pub fn received(
         self: &Arc<Shared>,
         from: ReplicaId,
         messages: &mut Vec<ServerMessage>,
         sends: impl FnMut(usize),
-    ) -> Option<Instant> {
+    ) -> (Option<Instant>, Footprint) {
         let now = self.now();
         let mut core = self.lock();
         for message in messages.drain(..) {
             core.take(now, from, message);
         }
+        let footprint = self.footprint(&core, from);
         core.settle(now);
-        self.finish(core, sends)
+        (self.finish(core, sends), footprint)
     }
 
     fn finish(
@@ -276,7 +279,7 @@ impl Core {
         for at in 0..self.members.len() {
             if let Some(member) = &mut self.members[at] {
                 change(member);
-                member.news.changed.notify_waiters();
+                member.changed.notify_waiters();
                 self.note(at);
             }
         }

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_engine::ids::{ClusterId, MachineName, REPLICAS_MAX, ReplicaId, ReplicaSet};
+use synod_engine::ids::{ClientId, ClusterId, MachineName, REPLICAS_MAX, ReplicaId, ReplicaSet};
 use synod_engine::seams::Arrival;
 use synod_engine::wire::client::{ReadMode, ReplicaStatus, ServerMessage};
 use tokio::sync::oneshot::error::TryRecvError;
@@ -27,7 +27,6 @@ use crate::driver::streams::OutStream;
 use crate::driver::trains::Trains;
 use crate::paths::Paths;
 use crate::terms::Terms;
-use crate::total::Total;
 use crate::{
     AuthorityKey, Identity, Limits, MTU_MIN, Resolver, TransportConfig, make_certificates,
 };
@@ -74,6 +73,8 @@ struct World {
     now: Duration,
     /// How often the replica sent something.
     sends: u64,
+    /// Whom it has answered last.
+    answered: Option<ClientId>,
 }
 
 impl World {
@@ -124,6 +125,7 @@ impl World {
             origin,
             now: Duration::ZERO,
             sends: 0,
+            answered: None,
         }
     }
 
@@ -211,6 +213,7 @@ impl World {
         for arrival in arrivals {
             if let Arrival::Client { client, .. } = arrival {
                 self.replica.reply(client, &status);
+                self.answered = Some(client);
             }
         }
         self.busy_until = self.now + TURN;
@@ -318,7 +321,7 @@ fn a_status_is_requested_again_when_a_connection_is_replaced() {
     let clients = Arc::new(Shared::new(search(), Arc::default()));
     let stream = || {
         let id = quinn_proto::StreamId::new(quinn_proto::Side::Client, quinn_proto::Dir::Bi, 0);
-        OutStream::new(id, 1_000, Total::default())
+        OutStream::new(id, 1_000, None)
     };
     clients.connected(REPLICA, 1, stream());
     let first = clients.lock().ask_status(REPLICA);
@@ -339,4 +342,28 @@ fn a_status_is_requested_again_when_a_connection_is_replaced() {
     let mut core = clients.lock();
     let (_, out) = core.replica(REPLICA).up.as_ref().expect("it is connected");
     assert!(out.bytes() > 0, "the successor is asked");
+}
+
+/// All connections read into the same buffers.
+#[test]
+fn what_precedes_a_malformed_frame_reaches_no_other_client() {
+    let mut world = World::new(2, Duration::from_micros(50));
+    world.until_connected(2);
+    let is_leading = |world: &mut World, at| {
+        let clients = world.clients.clients(at);
+        let asked = clients.change(|core| core.ask_status(REPLICA));
+        let mut asked = asked.expect("it is connected");
+        world.run_until(|_| !asked.is_empty());
+        asked.try_recv().expect("it has come").leading
+    };
+    assert!(!is_leading(&mut world, 0));
+    let first = world.answered.expect("it has asked");
+    let status = ServerMessage::StatusReply(ReplicaStatus {
+        leading: true,
+        ..ReplicaStatus::default()
+    });
+    world.replica.reply(first, &status.encode());
+    world.replica.reply(first, &vec![1, 0, 0, 0, 0xff].into());
+    world.run_until(|world| world.clients.connected() == 1);
+    assert!(!is_leading(&mut world, 1));
 }

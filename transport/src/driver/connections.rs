@@ -1,6 +1,6 @@
 //! QUIC's endpoint with all of its connections, and lists of those that need attention.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
@@ -8,18 +8,16 @@ use quinn_proto::{ConnectionHandle, DatagramEvent, Event, Incoming, Transmit};
 use synod_engine::ids::ReplicaId;
 
 use super::client::ClientStream;
+use super::deadlines::Deadlines;
 use super::fragmentation::Fragmentation;
 use super::greeting::{ClientGreeting, PeerGreeting};
 use super::peer::PeerStreams;
 use super::received::Received;
 use super::redundancy::{PathState, ROUND_TRIP_MIN, Redundancy};
-use crate::cache::prefetch;
+use crate::cache::{Prefetch, Region};
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;
-
-/// Enough for all peers and a few clients. Where more connections are active, their packets end a sleep before any deadline does.
-const UPDATED_DEADLINES_MAX: usize = 16;
 
 pub struct Connection<S = Stage> {
     pub quic: quinn_proto::Connection,
@@ -98,6 +96,10 @@ impl Connection {
 }
 
 /// What a connection of a replica is used for.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all are clients, and a box would be another wait for memory"
+)]
 pub enum Stage {
     /// This replica dialled a peer, and TLS is under way.
     Dialled(ReplicaId),
@@ -115,9 +117,14 @@ pub enum Stage {
         #[expect(dead_code, reason = "it counts until it is dropped")] HandshakePermit,
     ),
     Peer(Box<PeerStreams>),
-    Client(Box<ClientStream>),
+    Client(ClientStream),
     /// It has ended, and QUIC only tells the other side.
     Closed,
+}
+
+/// A client has nothing elsewhere, and the few peers are in the cache anyway.
+impl Prefetch for Stage {
+    fn prefetch(&self) {}
 }
 
 /// Indexed by the number that QUIC gives to a connection.
@@ -132,8 +139,8 @@ pub struct Connections<S = Stage> {
     fresh: Vec<usize>,
     /// Connections that may have something to send. They take turns.
     dirty: VecDeque<usize>,
-    /// When to look at a connection again. It may turn out that this was too early.
-    deadlines: BTreeSet<(Instant, usize)>,
+    /// As of the last output of each.
+    deadlines: Deadlines,
     /// An empty buffer.
     spare: Vec<u8>,
     /// The connection that was last loaded into the cache.
@@ -145,10 +152,6 @@ struct Note {
     /// Whether it is listed in `fresh` and in `dirty`.
     is_fresh: bool,
     is_dirty: bool,
-    /// When something has to be done with it, as of its last output.
-    due: Option<Instant>,
-    /// The entry among the deadlines.
-    scheduled: Option<Instant>,
 }
 
 /// What follows from a datagram.
@@ -162,7 +165,7 @@ pub enum Came {
     Nothing,
 }
 
-impl<S> Connections<S> {
+impl<S: Prefetch> Connections<S> {
     pub fn new(quic: quinn_proto::Endpoint) -> Connections<S> {
         Connections {
             quic,
@@ -170,7 +173,7 @@ impl<S> Connections<S> {
             notes: Vec::new(),
             fresh: Vec::new(),
             dirty: VecDeque::new(),
-            deadlines: BTreeSet::new(),
+            deadlines: Deadlines::default(),
             spare: Vec::new(),
             loaded: usize::MAX,
         }
@@ -199,8 +202,11 @@ impl<S> Connections<S> {
         if std::mem::replace(&mut self.loaded, at) != at
             && let Some(connection) = self.get(at)
         {
-            prefetch(connection);
-            prefetch(connection.quic.congestion_state());
+            // It tells where the rest is, so it is asked for first.
+            Region::of(&connection.stage).prefetch();
+            Region::of(connection).prefetch();
+            connection.stage.prefetch();
+            Region::of(connection.quic.congestion_state()).prefetch();
         }
     }
 
@@ -248,10 +254,8 @@ impl<S> Connections<S> {
                 connection.quic.handle_event(answer);
             }
             if is_last {
-                let note = std::mem::take(&mut self.notes[at]);
-                if let Some(scheduled) = note.scheduled {
-                    self.deadlines.remove(&(scheduled, at));
-                }
+                self.notes[at] = Note::default();
+                self.deadlines.remove(at);
                 return;
             }
         }
@@ -393,58 +397,22 @@ impl<S> Connections<S> {
         let Some(connection) = self.all.get_mut(at).and_then(Option::as_deref_mut) else {
             return;
         };
-        let due = connection.deadline();
-        self.notes[at].due = due;
-        self.list_deadline(at);
+        self.deadlines.set(at, connection.deadline());
     }
 
-    /// The deadline moves on with every packet. Looking too early now and then is cheaper than moving the entry each time.
-    fn list_deadline(&mut self, at: usize) {
-        let note = &mut self.notes[at];
-        let is_early = |scheduled| note.due.is_none_or(|due| scheduled <= due);
-        if note.scheduled.map_or(note.due.is_none(), is_early) {
-            return;
-        }
-        if let Some(before) = std::mem::replace(&mut note.scheduled, note.due) {
-            self.deadlines.remove(&(before, at));
-        }
-        if let Some(due) = note.due {
-            self.deadlines.insert((due, at));
-        }
-    }
-
-    /// Moves the first entries to where their deadlines are now. To be woken too early costs much more than to look too early.
+    /// Makes [`Connections::deadline`] more exact, before a sleep.
     pub fn update_first_deadlines(&mut self) {
-        for _ in 0..UPDATED_DEADLINES_MAX {
-            match self.deadlines.first().copied() {
-                Some((scheduled, at)) if self.notes[at].due != Some(scheduled) => {
-                    self.deadlines.pop_first();
-                    self.notes[at].scheduled = None;
-                    self.list_deadline(at);
-                }
-                Some(_) | None => return,
-            }
-        }
+        self.deadlines.update_first();
     }
 
     pub fn deadline(&self) -> Option<Instant> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        self.deadlines.first()
     }
 
     /// The next connection whose deadline has passed. It is scheduled again when its output has been sent.
     pub fn next_expired(&mut self, now: Instant) -> Option<usize> {
-        loop {
-            let (scheduled, at) = self.deadlines.first().copied()?;
-            if scheduled > now {
-                return None;
-            }
-            self.deadlines.pop_first();
-            let note = &mut self.notes[at];
-            note.scheduled = None;
-            if note.due.is_some_and(|due| due <= now) {
-                return Some(at);
-            }
-            self.list_deadline(at);
-        }
+        let at = self.deadlines.next_expired(now)?;
+        self.load(at);
+        Some(at)
     }
 }

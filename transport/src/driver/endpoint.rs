@@ -34,6 +34,7 @@ use crate::identity::{Identity, replica_name};
 use crate::limits::Limits;
 use crate::paths::{PACKET_BYTES_MAX, Paths};
 use crate::rate_limited_log::RateLimitedLog;
+use crate::settings_cache::SettingsCache;
 use crate::socket_counters::packets_in;
 use crate::version::Role;
 use crate::{MTU_MIN, TransportConfig, TransportError};
@@ -54,6 +55,7 @@ pub struct Endpoint {
     /// The configurations for connections from anybody and to peers.
     accepting: ServerConfig,
     dialling: ClientConfig,
+    settings: SettingsCache,
     paths: Paths,
     local: Local,
     limits: Limits,
@@ -143,6 +145,7 @@ impl Endpoint {
             identity: credentials.identity,
             accepting: credentials.accepting,
             dialling: credentials.dialling,
+            settings: SettingsCache::new(endpoint::accepting_transport),
             paths,
             local,
             limits: config.limits.clone(),

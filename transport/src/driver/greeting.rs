@@ -15,7 +15,6 @@ use crate::hello::{Hello, HelloError, Peer};
 use crate::identity::replica_name;
 use crate::limits::Limits;
 use crate::terms::Terms;
-use crate::total::Total;
 use crate::version::Role;
 
 /// What this side says and accepts.
@@ -151,7 +150,7 @@ impl PeerGreeting {
             let set = quic.send_stream(id).set_priority(priority(lane));
             assert!(set.is_ok(), "a stream just opened is open");
             let bytes_max = manners.limits.lane_queue_bytes_max(lane);
-            let mut stream = OutStream::new(id, bytes_max, Total::default());
+            let mut stream = OutStream::new(id, bytes_max, None);
             let mut first = BytesMut::new();
             first.put_u8(lane_byte(lane));
             if lane == Lane::Control {

@@ -12,9 +12,8 @@ use crate::write_buffer::WriteBuffer;
 pub struct OutStream {
     id: StreamId,
     buffer: WriteBuffer,
-    /// What was taken from the buffer. QUIC has accepted everything before `next`.
-    chunks: Vec<Bytes>,
-    next: usize,
+    /// What QUIC has not accepted of the last chunk that was taken from the buffer.
+    chunk: Bytes,
     /// Bytes that QUIC has not accepted.
     bytes: usize,
     /// Frames added since QUIC last accepted everything.
@@ -22,17 +21,16 @@ pub struct OutStream {
     bytes_max: usize,
     /// The other side knows frames of kinds up to this. Others are not sent.
     pub kind_max: u8,
-    /// The total size of this queue and others.
-    total: Total,
+    /// The total size of this queue and others, if that has a limit.
+    total: Option<Total>,
 }
 
 impl OutStream {
-    pub fn new(id: StreamId, bytes_max: usize, total: Total) -> OutStream {
+    pub fn new(id: StreamId, bytes_max: usize, total: Option<Total>) -> OutStream {
         OutStream {
             id,
             buffer: WriteBuffer::default(),
-            chunks: Vec::new(),
-            next: 0,
+            chunk: Bytes::new(),
             bytes: 0,
             frames: 0,
             bytes_max,
@@ -51,7 +49,9 @@ impl OutStream {
         self.buffer.put(head);
         self.buffer.put(body);
         self.bytes += bytes;
-        self.total.add(bytes);
+        if let Some(total) = &self.total {
+            total.add(bytes);
+        }
         self.frames += 1;
         true
     }
@@ -69,23 +69,20 @@ impl OutStream {
     /// Passes on as much as QUIC accepts. It tells when there is room for more.
     pub fn write(&mut self, quic: &mut quinn_proto::Connection) -> Result<(), WriteError> {
         while self.bytes > 0 {
-            if self.next == self.chunks.len() {
-                self.chunks.clear();
-                self.next = 0;
-                self.buffer.take(&mut self.chunks);
+            if self.chunk.is_empty() {
+                self.chunk = self.buffer.take().expect("bytes are waiting");
             }
             let mut stream = quic.send_stream(self.id);
-            let written = match stream.write_chunks(&mut self.chunks[self.next..]) {
+            let written = match stream.write_chunks(std::slice::from_mut(&mut self.chunk)) {
                 Ok(written) => written,
                 Err(WriteError::Blocked) => return Ok(()),
                 Err(error) => return Err(error),
             };
-            self.next += written.chunks;
             self.bytes -= written.bytes;
-            self.total.sub(written.bytes);
+            if let Some(total) = &self.total {
+                total.sub(written.bytes);
+            }
         }
-        self.chunks.clear();
-        self.next = 0;
         self.frames = 0;
         Ok(())
     }
@@ -93,7 +90,9 @@ impl OutStream {
 
 impl Drop for OutStream {
     fn drop(&mut self) {
-        self.total.sub(self.bytes);
+        if let Some(total) = &self.total {
+            total.sub(self.bytes);
+        }
     }
 }
 

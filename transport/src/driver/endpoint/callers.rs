@@ -178,11 +178,7 @@ impl Endpoint {
             Role::Client => (self.discovery(address), None),
         };
         let mut accepting = self.accepting.clone();
-        accepting.transport_config(endpoint::accepting_transport(
-            caller,
-            discovery,
-            self.clients.len(),
-        ));
+        accepting.transport_config(self.settings.get(caller, discovery, self.clients.len()));
         (Arc::new(accepting), fragmentation)
     }
 

@@ -176,7 +176,7 @@ impl Endpoint {
         let unfinished = self.clients.unfinished.clone();
         input.share(unfinished, self.limits.clients_unfinished_bytes_max);
         let queued = self.clients.queued.clone();
-        let mut out = OutStream::new(input.id(), self.limits.client_queue_bytes_max, queued);
+        let mut out = OutStream::new(input.id(), self.limits.client_queue_bytes_max, Some(queued));
         let local = self
             .local
             .on(connection.quic.crypto_session().handshake_data());
@@ -189,7 +189,7 @@ impl Endpoint {
             self.arrivals.push_client_named(id, Owner::named(name));
         }
         let client = ClientStream::new(id, identity, (out, input), granted_bytes, self.now);
-        connection.stage = Stage::Client(Box::new(client));
+        connection.stage = Stage::Client(client);
         connection.limit = None;
         Ok(())
     }

@@ -137,7 +137,7 @@ pub const BUGS: &[Bug] = &[
             "a_busy_link_has_no_deadline_before_the_next_tick_of_the_kernel",
         ),
         &[edit(
-            "transport/src/driver/connections.rs",
+            "transport/src/driver/deadlines.rs",
             "in 0..«UPDATED_DEADLINES_MAX»",
             "0",
         )],

@@ -42,8 +42,8 @@ pub const BUGS: &[Bug] = &[
         "what QUIC wants to do later is not written down",
         LIVENESS,
         &[edit(
-            CONNECTIONS,
-            "if let Some(due) = note.due { «self.deadlines.insert((due, at));» }",
+            "transport/src/driver/deadlines.rs",
+            "«self.entries.insert((due, at));»",
             "",
         )],
     ),
@@ -269,6 +269,28 @@ pub const BUGS: &[Bug] = &[
             FRAGMENTATION,
             "if «100 * lost > LOST_PERCENT_MAX * sent» {",
             "false",
+        )],
+    ),
+    Bug::tested(
+        "peers always overtake clients",
+        "one that keeps calling lets no client in",
+        (
+            TRANSPORT,
+            "a_peer_that_keeps_calling_takes_turns_with_the_others",
+        ),
+        &[edit(CALLERS, "self.was_turn_of_peer = «true»", "false")],
+    ),
+    Bug::tested(
+        "a client gets the messages of another",
+        "what came before a malformed frame remains in the buffer that connections share",
+        (
+            TRANSPORT,
+            "what_precedes_a_malformed_frame_reaches_no_other_client",
+        ),
+        &[edit(
+            "transport/src/client/line.rs",
+            "«messages.clear();»",
+            "",
         )],
     ),
 ];
