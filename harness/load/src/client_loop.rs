@@ -17,7 +17,6 @@ use crate::keys::KeyChooser;
 use crate::load_client::{LoadClient, outstanding_max, seed};
 use crate::open_loop::{Offered, OpenLoop};
 use crate::operation_log::{Kind, OperationRecorder};
-use crate::pace::{self, Pacer};
 use crate::reads::{QueryTotals, Reads};
 use crate::redis::Written;
 use crate::schedule::Schedule;
@@ -186,7 +185,6 @@ impl ClientLoop {
 
     /// Commands at their intended times, replies whenever they come.
     async fn open(&mut self, shared: &Shared, open_loop: &mut OpenLoop) -> anyhow::Result<()> {
-        let pacer = Pacer::new()?;
         let mut over = false;
         while !over || self.under_way() > 0 {
             let now_ns = shared.now_ns();
@@ -195,7 +193,6 @@ impl ClientLoop {
                 over = shared.stopping.get();
                 self.submit_due(shared, open_loop, now_ns)?;
             }
-            let sleep_ns = pace::sleep_ns(now_ns, open_loop.next_ns());
             let waiting = self.under_way() > 0;
             if over && !waiting {
                 break;
@@ -205,9 +202,7 @@ impl ClientLoop {
                     self.note(shared, result?)?;
                     self.note_arrived(shared).await?;
                 }
-                result = pacer.sleep(sleep_ns), if !over => result?,
-                // The next command may be due in an hour.
-                () = shared.stop.notified(), if !over => {}
+                () = shared.pacer.sleep(now_ns, open_loop.next_ns()), if !over => {}
             }
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! The commands of one client that wait for their replies, kept per run and not per command.
 
-use std::collections::VecDeque;
+use synod_engine::queue::Queue;
 
 use crate::recorder::Recorder;
 use crate::schedule::Schedule;
@@ -26,7 +26,7 @@ struct Run {
 
 #[derive(Default)]
 pub struct InFlight {
-    runs: VecDeque<Run>,
+    runs: Queue<Run>,
     commands: u64,
 }
 

@@ -48,6 +48,7 @@ use synod_records::load_result::{Event, LoadResult, Phase};
 use tokio::task::JoinHandle;
 
 use coordinator::Coordinator;
+use pace::Pacer;
 use punctuality::Punctuality;
 use recorder::Recorder;
 
@@ -65,7 +66,7 @@ pub struct Shared {
     pub window_end_ns: u64,
     /// Set when the window is over: nothing new is submitted.
     pub stopping: Cell<bool>,
-    pub stop: tokio::sync::Notify,
+    pub pacer: Pacer,
     pub outstanding: Cell<u64>,
     /// Operations for a check of linearizability, if one was asked for.
     pub log: RefCell<operation_log::OperationLog>,
@@ -85,7 +86,7 @@ impl Shared {
             window_start_ns,
             window_end_ns,
             stopping: Cell::new(false),
-            stop: tokio::sync::Notify::new(),
+            pacer: Pacer::new(origin),
             outstanding: Cell::new(0),
             log: RefCell::default(),
             written: RefCell::default(),
@@ -179,7 +180,10 @@ pub async fn run_window(
 ) -> anyhow::Result<LoadResult> {
     let progress = tokio::task::spawn_local(report_progress(Rc::clone(shared)));
     let beats = tokio::task::spawn_local(beat(Rc::clone(shared)));
-    let (cpu_us, unix_seconds) = measure(shared, coordinator).await?;
+    let (cpu_us, unix_seconds) = tokio::select! {
+        measured = measure(shared, coordinator) => measured?,
+        Err(error) = shared.pacer.run() => return Err(error),
+    };
     beats.abort();
     let mut ends = Vec::new();
     for task in loops {
@@ -208,7 +212,7 @@ async fn measure(
     let cpu_us = cpu_us().saturating_sub(before_us);
     shared.punctuality.borrow_mut().end();
     shared.stopping.set(true);
-    shared.stop.notify_waiters();
+    shared.pacer.stop();
     tell(&Event::WindowEnd)?;
     Ok((cpu_us, unix_seconds))
 }

@@ -1,6 +1,9 @@
 //! The commands of one client: each carries a stamp, so that the check can tell it from every other.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use bytes::{BufMut, Bytes};
 use synod_engine::machine::kv::KvCommand;
 use synod_engine::random::SplitMix64;
 use synod_engine::wire::client::LENGTH_BYTES;
@@ -31,8 +34,11 @@ pub struct Workload {
     keys: Option<KeyChooser>,
     /// Filler after the stamp of each command.
     filler_bytes: usize,
-    filler: Vec<u8>,
-    buffer: BytesMut,
+    filler: Cow<'static, [u8]>,
+    /// Where in the filler this client begins.
+    filler_offset: usize,
+    /// The run that is being made.
+    buffer: Vec<u8>,
 }
 
 impl Workload {
@@ -44,7 +50,6 @@ impl Workload {
         };
         let key_bytes = put.as_ref().map_or(0, |prefix| prefix.len() + KEY_BYTES);
         let filler_bytes = payload_bytes - key_bytes - STAMP_BYTES;
-        let mut random = SplitMix64::new(seed ^ tag);
         Workload {
             tag,
             next: 1,
@@ -52,10 +57,9 @@ impl Workload {
             put,
             keys: None,
             filler_bytes,
-            filler: (0..FILLER_BYTES + filler_bytes)
-                .map(|_| random.next_u64() as u8)
-                .collect(),
-            buffer: BytesMut::new(),
+            filler: filler(FILLER_BYTES + filler_bytes),
+            filler_offset: SplitMix64::new(seed ^ tag).below(FILLER_BYTES as u64) as usize,
+            buffer: Vec::new(),
         }
     }
 
@@ -87,11 +91,11 @@ impl Workload {
     /// The next `count` commands, encoded as a run.
     pub fn run(&mut self, count: u32) -> Bytes {
         let bytes = count as usize * (LENGTH_BYTES + self.payload_bytes);
-        self.buffer.reserve(bytes);
+        self.buffer.reserve_exact(bytes);
         for _ in 0..count {
             self.command();
         }
-        self.buffer.split().freeze()
+        std::mem::take(&mut self.buffer).into()
     }
 
     /// The same with another command in the place of the first.
@@ -121,14 +125,14 @@ impl Workload {
             self.buffer.put_u32_le(get.len() as u32);
             self.buffer.put_slice(&get);
         }
-        self.buffer.split().freeze()
+        std::mem::take(&mut self.buffer).into()
     }
 
     fn command(&mut self) {
         let number = self.next;
         self.next += 1;
         // A different stretch for each command, so that equal commands don't hide a mix-up.
-        let from = (number as usize * 64) % FILLER_BYTES;
+        let from = (self.filler_offset + number as usize * 64) % FILLER_BYTES;
         let filler = &self.filler[from..from + self.filler_bytes];
         let out = &mut self.buffer;
         out.put_u32_le(self.payload_bytes as u32);
@@ -143,6 +147,19 @@ impl Workload {
         out.put_u64_le(self.tag);
         out.put_u64_le(number);
         out.put_slice(filler);
+    }
+}
+
+/// At least so many random bytes. Clients with short commands share them, so that they stay in the cache of the CPU.
+fn filler(bytes: usize) -> Cow<'static, [u8]> {
+    fn random(bytes: usize) -> Vec<u8> {
+        let mut random = SplitMix64::new(0);
+        (0..bytes).map(|_| random.next_u64() as u8).collect()
+    }
+    static SHORT: LazyLock<Vec<u8>> = LazyLock::new(|| random(2 * FILLER_BYTES));
+    match bytes <= SHORT.len() {
+        true => Cow::Borrowed(&SHORT),
+        false => Cow::Owned(random(bytes)),
     }
 }
 

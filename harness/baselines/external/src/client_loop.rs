@@ -9,7 +9,6 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use synod_engine::random::SplitMix64;
 use synod_load::open_loop::OpenLoop;
-use synod_load::pace::{self, Pacer};
 use synod_load::schedule::Schedule;
 use synod_load::{ClientEnd, QueryTotals, Shared};
 use synod_records::verdict::ClientAccount;
@@ -112,7 +111,6 @@ impl<T: Target> ClientLoop<T> {
 
     /// What finds no room is refused by the same rule as with Synod's own clients.
     async fn open(&mut self, shared: &Shared, open_loop: &mut OpenLoop) -> anyhow::Result<()> {
-        let pacer = Pacer::new()?;
         let mut over = false;
         loop {
             let now_ns = shared.now_ns();
@@ -125,7 +123,6 @@ impl<T: Target> ClientLoop<T> {
             if over && !waiting {
                 return Ok(());
             }
-            let sleep_ns = pace::sleep_ns(now_ns, open_loop.next_ns());
             tokio::select! {
                 Some(done) = self.in_flight.next(), if waiting => {
                     if done.retries == 0 {
@@ -134,8 +131,7 @@ impl<T: Target> ClientLoop<T> {
                     }
                     self.note(shared, done);
                 }
-                result = pacer.sleep(sleep_ns), if !over => result?,
-                () = shared.stop.notified(), if !over => {}
+                () = shared.pacer.sleep(now_ns, open_loop.next_ns()), if !over => {}
             }
         }
     }

@@ -28,7 +28,7 @@ const SESSION: SessionId = SessionId(1);
 async fn an_open_loop_sends_one_request_after_a_burst_of_replies() {
     let local = tokio::task::LocalSet::new();
     let (requests, bursts, ticks) = local.run_until(play()).await;
-    // A timer that was cancelled may end the next sleep early, so each burst may cause two.
+    // A burst may arrive in two parts.
     let expected = ticks + 2 * bursts + 2;
     assert!(
         requests <= expected,
@@ -58,7 +58,10 @@ async fn play() -> (u64, u64, u64) {
         reads: ReadMode::default(),
     };
     let client = LoadClient::Tcp(StreamClient::connect(config).await.unwrap());
-    let end = ClientLoop::new(&file, 0, client).run(shared).await;
+    let end = tokio::select! {
+        end = ClientLoop::new(&file, 0, client).run(Rc::clone(&shared)) => end,
+        Err(error) = shared.pacer.run() => panic!("{error}"),
+    };
     assert_eq!(end.error, None);
     replica.await.unwrap()
 }
