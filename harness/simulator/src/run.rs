@@ -191,7 +191,10 @@ fn let_callers_in<S: Seams>(world: &mut World<S>, working: ReplicaSet) -> Result
     };
     world.call(plan.clients, leader);
     let handshakes_ms = plan.clients as u64 * plan.handshake_ns / 1_000_000;
-    let longest_ms = handshakes_ms * 3 / 2 + CONNECT_MS;
+    // A peer that is still cut off may keep calling, and has every second turn.
+    let is_whole = world.replicas().all(|replica| working.contains(replica));
+    let of_peers_ms = if is_whole { 0 } else { handshakes_ms };
+    let longest_ms = handshakes_ms * 3 / 2 + of_peers_ms + CONNECT_MS;
     world.run_until(longest_ms, "connection for each client", |world| {
         world.callers_waiting() == 0
     })

@@ -119,6 +119,12 @@ const REGRESSIONS: &[Regression] = &[
                 three times long before. Now a value that is chosen ends such a series (synod_engine::paxos::tenure).",
     },
     Regression {
+        seed: 3088,
+        replicas: DEFAULT,
+        cause: "A peer that was half cut off kept calling the leader, and overtook its clients each time \
+                (synod_transport: a_peer_that_keeps_calling_…).",
+    },
+    Regression {
         seed: 3930,
         replicas: DEFAULT,
         cause: "Whoever was behind fetched until its disk was full, and then waited for a timeout instead of the disk \

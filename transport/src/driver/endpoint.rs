@@ -66,6 +66,8 @@ pub struct Endpoint {
     callers: VecDeque<Incoming>,
     /// Those that have proved their address and found no place.
     waiting: CallerQueue,
+    /// Whether the last turn began a handshake with a peer.
+    was_turn_of_peer: bool,
     churn: Churn,
     /// What is sent before the output of the connections.
     responses: VecDeque<(Transmit, Vec<u8>)>,
@@ -156,6 +158,7 @@ impl Endpoint {
             )),
             callers: VecDeque::new(),
             waiting: CallerQueue::default(),
+            was_turn_of_peer: false,
             churn: Churn::new(now),
             responses: VecDeque::new(),
             reassembly: Reassembly::default(),

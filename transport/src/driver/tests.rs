@@ -269,3 +269,12 @@ fn a_peer_that_calls_overtakes_all_others() {
     world.wait(world.path.delay);
     assert_eq!(world.next_caller(1), Some(0));
 }
+
+#[test]
+fn a_peer_that_keeps_calling_takes_turns_with_the_others() {
+    let mut world = World::new(2, 9);
+    world.call_from_strangers(1, 2);
+    world.call_in_vain(1, 0, 4);
+    let turns = [(); 4].map(|()| world.answers_stranger(1));
+    assert_eq!(turns, [false, true, false, true]);
+}

@@ -32,9 +32,8 @@ const _: () = assert!(OVERTAKING_MAX < REFUSALS_IN_A_TURN);
 impl Endpoint {
     /// Somebody wants to connect. Without its peers, a replica is of no use to clients, so peers come first.
     pub(super) fn note_caller(&mut self, incoming: Incoming) {
-        let is_peer = |caller: &Incoming| self.limiter.is_peer_address(caller.remote_address());
-        let peers = match is_peer(&incoming) {
-            true => self.callers.iter().take_while(|each| is_peer(each)).count(),
+        let peers = match self.is_peer(&incoming) {
+            true => self.peers_ahead(),
             false => OVERTAKING_MAX,
         };
         match peers < OVERTAKING_MAX {
@@ -43,20 +42,34 @@ impl Endpoint {
         }
     }
 
+    fn is_peer(&self, caller: &Incoming) -> bool {
+        self.limiter.is_peer_address(caller.remote_address())
+    }
+
+    /// The number of peers that wait before all other callers.
+    fn peers_ahead(&self) -> usize {
+        let callers = self.callers.iter();
+        callers.take_while(|each| self.is_peer(each)).count()
+    }
+
     /// Decides about callers, as many as a turn may have. Whatever else there is to send should have left before, as it would
     /// wait for a handshake.
     pub fn answer_callers(&mut self) {
         if self.is_closing {
             return;
         }
+        // A peer that hears no answer keeps calling, so the others have every second turn.
+        let first = match std::mem::take(&mut self.was_turn_of_peer) {
+            true => self.peers_ahead(),
+            false => 0,
+        };
         for _ in 0..REFUSALS_IN_A_TURN {
-            let Some(incoming) = self.callers.pop_front() else {
+            let Some(incoming) = self.callers.remove(first) else {
                 break;
             };
-            let is_peer = self.limiter.is_peer_address(incoming.remote_address());
             let is_held = self.churn.holds_until(self.now).is_some();
             let verdict = match incoming.remote_address_validated() {
-                _ if is_peer => self.decide(&incoming),
+                _ if self.is_peer(&incoming) => self.decide(&incoming),
                 true if is_held || !self.waiting.is_empty() => Verdict::Ignore,
                 false if is_held => Verdict::Prove,
                 // It hears at once that somebody is here, and waits for its turn. Otherwise it would give up, and the replica
@@ -111,7 +124,10 @@ impl Endpoint {
         match verdict {
             Verdict::Accept(permit) => {
                 self.counters.handshakes_begun.add(1);
-                self.churn.note_handshake(self.now);
+                match self.is_peer(&incoming) {
+                    true => self.was_turn_of_peer = true,
+                    false => self.churn.note_handshake(self.now),
+                }
                 let (accepting, fragmentation) = self.accepting_from(address);
                 match self.connections.quic.accept(
                     incoming,

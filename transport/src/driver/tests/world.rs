@@ -358,14 +358,36 @@ impl World {
     }
 
     pub fn call_from_strangers(&mut self, at: usize, packets: u32) {
-        let mut first = FirstPackets::new(1);
+        let strangers = (0..packets).map(|nth| SocketAddr::from(([192, 0, 2, nth as u8], 9)));
+        self.call(at, FirstPackets::new(1), strangers);
+    }
+
+    /// Calls that the peer never completes, as if it heard no answer.
+    pub fn call_in_vain(&mut self, at: usize, peer: usize, packets: u32) {
+        self.call(
+            at,
+            FirstPackets::new(2),
+            (0..packets).map(|_| address(peer)),
+        );
+    }
+
+    /// Ends a turn, and returns whether a stranger was answered.
+    pub fn answers_stranger(&mut self, at: usize) -> bool {
+        let endpoint = self.replicas[at].endpoint.as_mut().expect("it runs");
+        endpoint.answer_callers();
+        endpoint.process();
+        let sent = std::iter::from_fn(|| endpoint.transmit(&mut Vec::new()));
+        sent.filter(|each| each.destination.port() != PORT).count() > 0
+    }
+
+    fn call(&mut self, at: usize, mut first: FirstPackets, all: impl Iterator<Item = SocketAddr>) {
         let now = self.origin + self.now;
         let endpoint = self.replicas[at].endpoint.as_mut().expect("it runs");
         endpoint.begin(now);
-        for stranger in 0..packets {
+        for from in all {
             let bytes = first.write();
             endpoint.receive(Received {
-                from: SocketAddr::from(([192, 0, 2, stranger as u8], 9)),
+                from,
                 to: None,
                 ecn: None,
                 datagram_bytes: bytes.len(),
