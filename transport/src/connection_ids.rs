@@ -2,6 +2,9 @@
 
 use quinn_proto::{ConnectionId, ConnectionIdGenerator, InvalidCid, RandomConnectionIdGenerator};
 use ring::hmac;
+use synod_engine::random::SplitMix64;
+
+use crate::seeded::Seed;
 
 /// quinn's own generator has 3 random bytes. When a thousand clients return at once and each is asked to prove its address,
 /// two of them then get the same id in one of thirty cases. The packets of one go to the other's connection, and it waits
@@ -14,13 +17,16 @@ const PROOF_BYTES: usize = 2;
 /// Random ids that the holder of the key recognizes as its own, after a restart as well.
 pub struct ConnectionIds {
     random: RandomConnectionIdGenerator,
+    /// Takes its place in a simulation.
+    seeded: Option<SplitMix64>,
     key: hmac::Key,
 }
 
 impl ConnectionIds {
-    pub fn new(key: hmac::Key) -> ConnectionIds {
+    pub fn new(key: hmac::Key, seed: Option<Seed>) -> ConnectionIds {
         ConnectionIds {
             random: RandomConnectionIdGenerator::new(RANDOM_BYTES),
+            seeded: seed.map(|seed| SplitMix64::new(seed.0)),
             key,
         }
     }
@@ -35,7 +41,10 @@ impl ConnectionIds {
 
 impl ConnectionIdGenerator for ConnectionIds {
     fn generate_cid(&mut self) -> ConnectionId {
-        let random = self.random.generate_cid();
+        let random = match &mut self.seeded {
+            Some(seeded) => ConnectionId::new(&seeded.next_u64().to_le_bytes()[..RANDOM_BYTES]),
+            None => self.random.generate_cid(),
+        };
         let proof = self.prove(&random);
         ConnectionId::new(&[&random[..], &proof].concat())
     }
@@ -63,7 +72,7 @@ mod tests {
     use super::*;
 
     fn ids(key: &[u8]) -> ConnectionIds {
-        ConnectionIds::new(hmac::Key::new(hmac::HMAC_SHA256, key))
+        ConnectionIds::new(hmac::Key::new(hmac::HMAC_SHA256, key), None)
     }
 
     /// quinn does not check ids that belong to a request for a proof, so there must be no two equal ones among them.

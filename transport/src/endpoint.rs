@@ -18,6 +18,7 @@ use crate::counters::Counters;
 use crate::identity::Identity;
 use crate::path::MTU_MIN;
 use crate::paths::Discovery;
+use crate::seeded::Seed;
 use crate::socket::GsoSocket;
 use crate::ticket_stock::TicketStock;
 use crate::tls;
@@ -116,7 +117,7 @@ pub fn bind(
         .map(|(counters, newest)| server_config(identity, (newest, mtu_max), counters))
         .transpose()?;
     Endpoint::new_with_abstract_socket(
-        endpoint_config(replica.map(|_| identity), mtu_max),
+        endpoint_config(replica.map(|_| identity), mtu_max, None),
         server,
         Arc::new(socket),
         Arc::new(TokioRuntime),
@@ -254,15 +255,24 @@ pub fn open_state_to_client(connection: &mut quinn_proto::Connection, bytes: usi
 
 /// All clients may share one identity. If ids and reset tokens were derived from it, each client could terminate the
 /// connections of the others. Without an identity they are random, which is quinn's default.
-pub fn endpoint_config(identity: Option<&Identity>, mtu_max: u16) -> EndpointConfig {
-    let mut config = identity.map_or_else(EndpointConfig::default, surviving_config);
+pub fn endpoint_config(
+    identity: Option<&Identity>,
+    mtu_max: u16,
+    seed: Option<Seed>,
+) -> EndpointConfig {
+    let mut config =
+        identity.map_or_else(EndpointConfig::default, |own| surviving_config(own, seed));
+    if let Some(seed) = seed.filter(|_| identity.is_none()) {
+        let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &seed.bytes());
+        config.cid_generator(move || Box::new(ConnectionIds::new(key.clone(), Some(seed))));
+    }
     config
         .max_udp_payload_size(mtu_max)
         .expect("bind() checked that the MTU is at least 1200");
     config
 }
 
-fn surviving_config(identity: &Identity) -> EndpointConfig {
+fn surviving_config(identity: &Identity, seed: Option<Seed>) -> EndpointConfig {
     // Stateless resets are derived from the private key, so that they remain valid after a restart. The first packet
     // that a peer sends on an old connection then tells it that the connection is gone, instead of an idle timeout.
     // The key for connection ids must also survive, because quinn only answers packets whose ids it could have
@@ -275,7 +285,7 @@ fn surviving_config(identity: &Identity) -> EndpointConfig {
     // Otherwise a packet could be taken for a fragment.
     config.grease_quic_bit(false);
     config.supported_versions(vec![QUIC_VERSION]);
-    config.cid_generator(move || Box::new(ConnectionIds::new(ids.clone())));
+    config.cid_generator(move || Box::new(ConnectionIds::new(ids.clone(), seed)));
     config
 }
 

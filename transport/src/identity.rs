@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::RootCertStore;
+use rustls::crypto::SecureRandom;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
@@ -24,6 +25,8 @@ pub struct Identity {
     inner: Arc<Inner>,
     revoked: Arc<Revoked>,
     clock: Clock,
+    /// Only a simulation replaces the random bytes in its first TLS messages.
+    pub(crate) hello_random: Option<&'static dyn SecureRandom>,
 }
 
 struct Inner {
@@ -65,6 +68,7 @@ impl Identity {
             }),
             revoked: Arc::default(),
             clock: Clock::default(),
+            hello_random: None,
         };
         identity.check_key(key)?;
         Ok(identity)

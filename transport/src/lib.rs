@@ -57,6 +57,7 @@ mod rate_limited_log;
 mod raw;
 mod reader;
 mod renewal;
+mod seeded;
 mod settings_cache;
 mod socket;
 mod socket_counters;

@@ -49,8 +49,16 @@ pub fn tls_over_tcp(
     Ok((dialling(identity, protocols)?, accepting(identity, newest)?))
 }
 
+fn provider_of(identity: &Identity) -> Arc<rustls::crypto::CryptoProvider> {
+    let mut provider = provider();
+    if let Some(random) = identity.hello_random {
+        Arc::make_mut(&mut provider).secure_random = random;
+    }
+    provider
+}
+
 fn accepting(identity: &Identity, newest: Version) -> Result<rustls::ServerConfig, rustls::Error> {
-    let provider = provider();
+    let provider = provider_of(identity);
     let verifier = WebPkiClientVerifier::builder_with_provider(identity.roots(), provider.clone())
         .build()
         .map_err(|error| rustls::Error::General(error.to_string()))?;
@@ -70,7 +78,7 @@ fn dialling(
     identity: &Identity,
     protocols: Vec<Vec<u8>>,
 ) -> Result<rustls::ClientConfig, rustls::Error> {
-    let provider = provider();
+    let provider = provider_of(identity);
     let verifier = WebPkiServerVerifier::builder_with_provider(identity.roots(), provider.clone())
         .build()
         .map_err(|error| rustls::Error::General(error.to_string()))?;

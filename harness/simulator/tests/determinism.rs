@@ -24,13 +24,18 @@ fn trace_of(seed: u64, datagram_bytes: Option<u16>) -> String {
         virtual_ns: 12_000_000_000,
         ..Bounds::default()
     };
+    let mut plan = Plan::draw(seed, &bounds);
+    plan.datagram_bytes = datagram_bytes.or(plan.datagram_bytes);
+    trace_of_plan(plan)
+}
+
+fn trace_of_plan(plan: Plan) -> String {
     let text = Rc::new(RefCell::new(String::new()));
     let sink = {
         let text = text.clone();
         Box::new(move |line: &str| writeln!(text.borrow_mut(), "{line}").unwrap_or_default())
     };
-    let mut plan = Plan::draw(seed, &bounds);
-    plan.datagram_bytes = datagram_bytes.or(plan.datagram_bytes);
+    let seed = plan.seed;
     let outcome = simulate(plan, Honest, Trace::to(sink));
     outcome.unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     text.take()
@@ -78,4 +83,11 @@ fn the_same_seed_gives_the_same_trace_over_quic() {
         }
         assert!(first != trace(seed), "seed {seed} does not use QUIC");
     }
+}
+
+/// Seed 3088 has slow handshakes, whose packets still come when they are forgotten. What QUIC made of those depended on random ids.
+#[test]
+fn late_packets_of_a_handshake_have_the_same_effect_each_time() {
+    let trace = || trace_of_plan(Plan::draw(3088, &Bounds::default()));
+    assert!(trace() == trace(), "seed 3088 gives two traces");
 }

@@ -22,6 +22,7 @@ use crate::TransportError;
 use crate::driver::received::Received;
 use crate::handshake::HandshakeError;
 use crate::paths::Paths;
+use crate::seeded::{Seed, repeating};
 
 /// The interval between looks at what has become of the calls.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
@@ -71,12 +72,13 @@ impl DetachedClients {
         now: Instant,
     ) -> Result<DetachedClients, TransportError> {
         let (replica, address) = &config.replicas[0];
-        let mut seed = [0; 32];
-        seed[..8].copy_from_slice(&config.seed.to_le_bytes());
+        let seed = Seed(config.seed);
+        let mut dialling = Dialling::new(&repeating(&config.identity), config.mtu_max)?;
+        seed.apply_to_calls(&mut dialling.handshake);
         let whom = Whom {
             replica: *replica,
             address: address.socket().expect("nobody looks names up here"),
-            dialling: Dialling::new(&config.identity, config.mtu_max)?,
+            dialling,
             config: config.clone(),
         };
         let orders = Arc::new(Orders::default());

@@ -20,6 +20,7 @@ use crate::handshake::HandshakeError;
 use crate::identity::replica_name;
 use crate::limits::FRAGMENTS_FROM_BYTES_PER_S;
 use crate::paths::Paths;
+use crate::seeded::Seed;
 use crate::settings_cache::SettingsCache;
 use crate::version::Role;
 
@@ -60,12 +61,17 @@ impl Lines {
     /// `may_fragment` tells whether the network may divide datagrams, so that the path's MTU cannot be discovered. A seed is
     /// only for simulations.
     pub fn new(
-        (paths, may_fragment, seed): (Paths, bool, Option<[u8; 32]>),
+        (paths, may_fragment, seed): (Paths, bool, Option<Seed>),
         mtu_max: u16,
         now: Instant,
     ) -> Lines {
-        let config = endpoint::endpoint_config(None, mtu_max);
-        let quic = quinn_proto::Endpoint::new(Arc::new(config), None, !may_fragment, seed);
+        let config = endpoint::endpoint_config(None, mtu_max, seed);
+        let quic = quinn_proto::Endpoint::new(
+            Arc::new(config),
+            None,
+            !may_fragment,
+            seed.map(Seed::bytes),
+        );
         Lines {
             now,
             began_at: now,

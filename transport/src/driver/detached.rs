@@ -13,6 +13,7 @@ use super::endpoint::Endpoint;
 use super::received::Received;
 use crate::counters::Counters;
 use crate::paths::Paths;
+use crate::seeded::{Seed, repeating};
 use crate::{TransportConfig, TransportError};
 
 /// The connections of a replica. What a socket and a clock would tell comes in as values, and QUIC's randomness comes from
@@ -26,8 +27,11 @@ pub struct DetachedEndpoint {
 impl DetachedEndpoint {
     /// Begins to connect to the peers.
     pub fn new(config: &TransportConfig, now: Instant) -> Result<DetachedEndpoint, TransportError> {
-        let mut seed = [0; 32];
-        seed[..8].copy_from_slice(&config.seed.to_le_bytes());
+        let seed = Seed(config.seed);
+        let config = &TransportConfig {
+            identity: repeating(&config.identity),
+            ..config.clone()
+        };
         // There is no kernel that knows a route.
         let paths = Paths::new(config.mtu_max, Arc::default(), |_| None);
         let counters = Arc::default();

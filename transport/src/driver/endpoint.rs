@@ -34,6 +34,7 @@ use crate::identity::{Identity, replica_name};
 use crate::limits::Limits;
 use crate::paths::{PACKET_BYTES_MAX, Paths};
 use crate::rate_limited_log::RateLimitedLog;
+use crate::seeded::Seed;
 use crate::settings_cache::SettingsCache;
 use crate::socket_counters::packets_in;
 use crate::version::Role;
@@ -119,7 +120,7 @@ impl Endpoint {
     pub fn new(
         config: &TransportConfig,
         counters: &Arc<Counters>,
-        (paths, may_fragment, seed): (Paths, bool, Option<[u8; 32]>),
+        (paths, may_fragment, seed): (Paths, bool, Option<Seed>),
         now: Instant,
     ) -> Result<Endpoint, TransportError> {
         if config.mtu_max < MTU_MIN {
@@ -127,20 +128,24 @@ impl Endpoint {
             return Err(TransportError::MtuMax { mtu_max });
         }
         let local = Local::of(config);
-        let credentials =
+        let mut credentials =
             Credentials::new(config.identity.clone(), (&local, config.mtu_max), counters)?;
+        if let Some(seed) = seed {
+            seed.apply_to_calls(&mut credentials.dialling);
+            seed.apply_to_tokens(&mut credentials.accepting);
+        }
         let links = Links::new(config, counters, now)?;
         let packet_bytes_max = match config.limits.fragments_from_bytes_per_s {
             Some(_) => config.mtu_max.max(PACKET_BYTES_MAX),
             None => config.mtu_max,
         };
-        let quic = endpoint::endpoint_config(Some(&config.identity), packet_bytes_max);
+        let quic = endpoint::endpoint_config(Some(&config.identity), packet_bytes_max, seed);
         let diallers = config.callers();
         let quic = quinn_proto::Endpoint::new(
             Arc::new(quic),
             Some(Arc::new(credentials.accepting.clone())),
             !may_fragment,
-            seed,
+            seed.map(Seed::bytes),
         );
         Ok(Endpoint {
             now,
