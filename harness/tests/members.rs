@@ -28,8 +28,9 @@ fn a_machine_is_replaced_while_the_cluster_works() {
     assert_eq!(files.client(&["put", "colour", "blue"]).code, Some(0));
     // One of them leads, and would hand over first.
     for id in ["1", "2", "3"] {
-        let possible = files.admin(&["remove", id, "--dry-run"]);
-        assert_eq!(possible.code, Some(0), "{}", possible.stderr);
+        wait_until("the other two are connected", || {
+            files.admin(&["remove", id, "--dry-run"]).code == Some(0)
+        });
     }
     let stranger = files.admin(&["add", "9", "--dry-run"]);
     assert_eq!(stranger.code, Some(1));
