@@ -124,6 +124,8 @@ impl Drop for QuicNetwork {
         }
         let reason = format!("replica {} shuts down", self.replica.0);
         let code = VarInt::from_u32(CloseCode::Shutdown as u32);
+        // Otherwise it would tell clients that it is there, and then refuse the handshakes on which they spend their tickets.
+        self.mesh.endpoint().set_server_config(None);
         self.mesh.endpoint().close(code, reason.as_bytes());
     }
 }
