@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 /// A connection is short if it ends within this time. It is also the period over which those are counted.
 const PERIOD: Duration = Duration::from_secs(1);
 /// Clients that search a leader leave some replicas again, but not so many in one period.
-const SHORT_MAX: u32 = 64;
-/// Between two handshakes while there are more. They then take about a quarter of the loop's time.
-const SPACING: Duration = Duration::from_millis(4);
+const SHORT_MAX: u32 = 32;
+/// Between two handshakes while there are more. They then take about a tenth of the loop's time.
+const SPACING: Duration = Duration::from_millis(10);
 
 pub struct Churn {
     /// When the current period began, and the short connections since.

@@ -9,7 +9,7 @@ use super::{HANDSHAKE, REPLICA, World};
 
 /// The longest time that a request takes, of clients that ask one after the other.
 fn slowest(world: &mut World, clients: usize, mut meanwhile: impl FnMut(&mut World)) -> Duration {
-    const ROUNDS: usize = 10;
+    const ROUNDS: usize = 400;
     let mut slowest = Duration::ZERO;
     for at in (0..clients).cycle().take(ROUNDS * clients) {
         let clients = world.clients.clients(at);
@@ -63,10 +63,10 @@ fn clients_that_keep_coming_get_a_part_of_the_time_and_only_as_long_as_they_do()
     };
     handshakes_in(second / 4, true);
     let spread = handshakes_in(second, true);
-    assert!((200..=251).contains(&spread), "{spread} in a second");
+    assert!((80..=101).contains(&spread), "{spread} in a second");
     handshakes_in(3 * second, false);
     let at_once = handshakes_in(second / 10, true);
-    assert!(at_once > 60, "{at_once} in a tenth of a second");
+    assert!(at_once > 30, "{at_once} in a tenth of a second");
 }
 
 /// A connection that came late, so that the client has called again, may still be there for a moment.
