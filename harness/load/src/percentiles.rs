@@ -24,4 +24,12 @@ impl Percentiles {
             max_ns: histogram.max(),
         }
     }
+
+    /// Keeps the higher one of each figure.
+    pub fn raise_to(&mut self, other: &synod_records::timeline::Percentiles) {
+        let nanos = |micros: f64| (micros * 1e3).round() as u64;
+        self.p50_ns = self.p50_ns.max(nanos(other.p50_us));
+        self.p99_ns = self.p99_ns.max(nanos(other.p99_us));
+        self.max_ns = self.max_ns.max(nanos(other.max_us));
+    }
 }

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use hdrhistogram::Histogram;
 use synod_records::latency_log::LatencyLog;
 use synod_records::surge::Surge;
+use synod_records::timeline::Timeline;
 
 use crate::percentiles::{INTERVAL_MS, Percentiles};
 use crate::surge_watch::SurgeWatch;
@@ -177,12 +178,20 @@ impl Recorder {
         self.close_second()
     }
 
-    /// What another recorder counted in each interval of the same window.
-    pub fn add_intervals(&mut self, part: &[u64]) {
-        for (interval, count) in self.intervals.iter_mut().zip(part) {
+    /// What another recorder had in each interval of this window. Percentiles can't be added, so the highest one stands for all.
+    pub fn add_intervals(&mut self, part: &Timeline) {
+        for (interval, count) in self.intervals.iter_mut().zip(&part.acknowledged) {
             *interval += count;
+            self.acknowledged += count;
         }
-        self.acknowledged += part.iter().sum::<u64>();
+        let intervals = self.intervals.len();
+        self.of_intervals.resize(intervals, Percentiles::default());
+        for row in &part.intervals {
+            let index = (row.start_ms / INTERVAL_MS) as usize;
+            if let Some(known) = self.of_intervals.get_mut(index) {
+                known.raise_to(row);
+            }
+        }
     }
 
     /// The longer times without an acknowledgement, in order.
@@ -208,7 +217,6 @@ impl Recorder {
         &self.intervals
     }
 
-    /// Of intervals that several recorders share, nothing is known.
     pub fn percentiles_of_intervals(&self) -> &[Percentiles] {
         &self.of_intervals
     }

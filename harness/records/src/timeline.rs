@@ -14,7 +14,7 @@ pub struct Timeline {
     pub interval_ms: u64,
     pub acknowledged: Vec<u64>,
     pub seconds: Vec<Percentiles>,
-    /// Latencies of each interval with a reply. Older results have none, nor have those of several client machines.
+    /// Latencies of each interval with a reply. Of several load processes, they are the highest. Older results have none.
     pub intervals: Vec<Percentiles>,
 }
 

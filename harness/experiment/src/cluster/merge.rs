@@ -20,7 +20,7 @@ pub struct PartFiles {
     /// When its window began, by its own clock.
     start_s: Option<u64>,
     seconds: Vec<Histogram<u64>>,
-    intervals: Vec<u64>,
+    timeline: Timeline,
 }
 
 impl PartFiles {
@@ -32,7 +32,7 @@ impl PartFiles {
         Ok(PartFiles {
             start_s: start_s(&log),
             seconds: histograms(latencies, &log).collect::<anyhow::Result<_>>()?,
-            intervals: Timeline::parse(timeline, &bytes(timeline)?)?.acknowledged,
+            timeline: Timeline::parse(timeline, &bytes(timeline)?)?,
         })
     }
 }
@@ -42,13 +42,13 @@ pub fn merge(parts: &[(LoadResult, PartFiles)], results: &Path) -> anyhow::Resul
     // A part that ended early bounds what all have in common.
     let intervals = parts
         .iter()
-        .map(|(_, files)| files.intervals.len())
+        .map(|(_, files)| files.timeline.acknowledged.len())
         .min()
         .unwrap_or(0);
     let window_ns = intervals as u64 * INTERVAL_MS * 1_000_000;
     let mut recorder = Recorder::new(0, window_ns)?;
     for (_, files) in parts {
-        recorder.add_intervals(&files.intervals[..intervals]);
+        recorder.add_intervals(&files.timeline);
     }
     let seconds = intervals.div_ceil(INTERVALS_PER_SECOND);
     for second in 0..seconds {
@@ -249,5 +249,23 @@ mod tests {
         assert!((most - 17.0).abs() < 0.1, "{most}");
         let text = std::fs::read_to_string(directory.path().join(FILES[1])).unwrap();
         assert_eq!(text.lines().count(), 1 + 20);
+    }
+
+    /// Without them, a run would count as back after a fault whatever its p99 is.
+    #[test]
+    fn each_interval_has_the_latencies_of_its_slowest_part() {
+        let directory = tempfile::tempdir().unwrap();
+        let (whole, parts) = recorded(directory.path());
+        merge(&parts, directory.path()).unwrap();
+        let [latencies, timeline] = FILES.map(|name| directory.path().join(name));
+        let merged = PartFiles::read(&latencies, &timeline).unwrap().timeline;
+        assert_eq!(merged.intervals.len(), 14);
+        for row in merged.intervals {
+            let exact = whole.percentiles_of_intervals()[(row.start_ms / INTERVAL_MS) as usize];
+            assert!(
+                (row.p99_us - exact.p99_ns as f64 / 1e3).abs() < 1.0,
+                "{row:?}"
+            );
+        }
     }
 }
