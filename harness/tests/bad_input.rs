@@ -87,6 +87,14 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["the limit is 262144 bytes"],
     ),
     (
+        &["run", "--clients", "64", "--load-processes", "8"],
+        &["--load-processes 8", "has 4", "--connections"],
+    ),
+    (
+        &["run", "--greedy", "64", "--load-processes", "2"],
+        &["--load-processes 2", "--greedy needs"],
+    ),
+    (
         &["run", "--clients", "4", "--connections", "256"],
         &["--connections 256", "4 clients", "--clients 256"],
     ),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::common::{Finished, directory, one_at_a_time, run, synod};
 use rustix::process::{Pid, Signal, kill_process};
+use synod_records::timeline::Timeline;
 
 const STOPPED: Duration = Duration::from_millis(800);
 const LINE: &str = "the load process did not run for ";
@@ -113,4 +114,24 @@ fn a_load_that_nobody_stopped_is_not_blamed() {
         finished.stderr.contains("the load process")
     });
     assert!(!blamed);
+}
+
+#[test]
+fn several_load_processes_share_the_clients_and_give_one_result() {
+    let _turn = one_at_a_time();
+    let out = directory();
+    let load = ["--rate", "700", "--clients", "7", "--load-processes", "3"];
+    let finished = run(&arguments(&load, out.path().to_str().expect("utf-8")));
+    let result = finished.json();
+    assert_eq!([&result["lost"], &result["duplicated"]], [0, 0]);
+    let offered = result["offer"]["offered"].as_u64().expect("a number");
+    assert!(offered.abs_diff(2_100) <= 7, "{}", result["offer"]);
+    let acknowledged = |folder: &str| -> u64 {
+        let path = out.path().join(folder).join("timeline.csv");
+        let timeline = Timeline::parse(&path, &std::fs::read(&path).expect("a timeline"));
+        timeline.expect("it is valid").acknowledged.iter().sum()
+    };
+    let parts = ["test/load-1", "test/load-2", "test/load-3"].map(acknowledged);
+    assert!(parts.iter().all(|count| *count > 0), "{parts:?}");
+    assert_eq!(parts.iter().sum::<u64>(), acknowledged("test"));
 }

@@ -7,6 +7,7 @@ mod full_disk;
 mod host_files;
 pub mod hosts;
 mod load_process;
+mod loads;
 mod members;
 mod merge;
 pub mod observer;
@@ -21,7 +22,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -45,7 +45,7 @@ use crate::process::Process;
 use counters::{Status, of_process};
 use hosts::Hosts;
 use observer::Observer;
-use place::{Killed, Place, Running, start_on};
+use place::{Killed, Place, Running};
 use software::{Software, adapter};
 
 pub use load_process::{LoadProcess, show};
@@ -365,32 +365,6 @@ impl<'a> Cluster<'a> {
         let each = self.members.iter();
         each.map(|(id, member)| (*id, member.place.data(self.layout.replica_data(*id))))
             .collect()
-    }
-
-    /// Starts the processes that play the clients.
-    pub fn start_load(&self, progress: &Arc<Progress>) -> anyhow::Result<LoadProcess> {
-        let (plan, layout) = (self.plan, self.layout);
-        let Some(hosts) = self.site.hosts.as_deref() else {
-            let program = self.software.load(plan, layout, None)?;
-            let log = layout.load_log();
-            let running = self.on(Host::Client(1), || Place::Here.start(&program, &log))?;
-            return Ok(LoadProcess::follow(running.process, Arc::clone(progress)));
-        };
-        let mut parts = Vec::new();
-        for place in &hosts.clients {
-            let folder = &place.folder;
-            let program = self.software.load(plan, layout, Some((hosts, place)))?;
-            let log = layout
-                .results
-                .join(format!("load-{}.log", folder.host.name()));
-            let (agent, pid_file) = (hosts.programs.own.path_in(folder), folder.file("load.pid"));
-            parts.push(several_loads::Part {
-                process: start_on(&folder.host, &agent, &pid_file, None, &program, &log)?,
-                folder: folder.clone(),
-            });
-        }
-        let results = layout.results.clone();
-        Ok(several_loads::follow(parts, results, Arc::clone(progress)))
     }
 }
 

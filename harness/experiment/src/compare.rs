@@ -65,6 +65,7 @@ fn matrix(arguments: &CompareArguments) -> Matrix {
         warmup_s: arguments.warmup,
         clients: distinct(arguments.clients.clone()),
         connections: arguments.connections,
+        load_processes: arguments.load_processes,
         durability: arguments.durability,
         state_machine: arguments.state_machine,
         reads: arguments.mix.reads,

@@ -31,6 +31,8 @@ pub use subject::Subject;
 
 /// Client sessions of a run.
 pub const CLIENTS_MAX: u32 = 10_000;
+/// Processes that play them on one machine.
+pub const LOAD_PROCESSES_MAX: u32 = 64;
 /// The connections to each replica that all clients of a process share, if there are more clients than this.
 pub const CONNECTIONS_DEFAULT: u32 = 4;
 /// Commands in flight of a closed loop.
@@ -54,6 +56,8 @@ pub struct Experiment {
     pub tuning: Tuning,
 
     pub load: Load,
+    /// That share the clients on this machine.
+    pub load_processes: u32,
     pub payload_bytes: u32,
     /// `None`: all operations write, and all keys are equally likely.
     pub mix: Option<Mix>,
@@ -171,6 +175,7 @@ impl Default for Experiment {
             transport: None,
             programs: None,
             replicas: 3,
+            load_processes: 1,
             state_machine: MachineChoice::Log,
             durability: Acknowledgement::Sync,
             backend: BackendChoice::Auto,

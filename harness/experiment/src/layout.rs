@@ -178,6 +178,11 @@ impl Layout {
         self.results.join(names::LOAD)
     }
 
+    /// The files of one of several load processes on this machine, counted from 0.
+    pub fn load_folder(&self, nth: u32) -> PathBuf {
+        self.results.join(format!("load-{}", nth + 1))
+    }
+
     pub fn load_log(&self) -> PathBuf {
         self.results.join(names::LOAD_LOG)
     }

@@ -55,6 +55,9 @@ pub struct Matrix {
     /// As `synod run --connections`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<u32>,
+    /// As `synod run --load-processes`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub load_processes: Option<u32>,
     pub durability: Acknowledgement,
     pub state_machine: MachineChoice,
     /// As `synod run --reads`.
@@ -96,6 +99,7 @@ impl Default for Matrix {
             clients: vec![one.clients()],
             greedy: Vec::new(),
             connections: None,
+            load_processes: None,
             durability: one.durability,
             state_machine: one.state_machine,
             reads: None,
@@ -169,6 +173,7 @@ impl Matrix {
             replicas: point.conditions.replicas,
             payload_bytes: point.conditions.payload_bytes,
             load: point.conditions.load,
+            load_processes: self.load_processes.unwrap_or(1),
             seconds: self.seconds,
             warmup_s: self.warmup_s,
             state_machine: self.state_machine,

@@ -190,6 +190,8 @@ impl Window {
                     "warning: this machine stood still for {paused_ms:.0} ms in total, and with it the system under test"
                 ));
             }
+        }
+        if let Some(generator) = &mut load.generator {
             // They are of a clock that means nothing to a reader.
             generator.pauses.clear();
         }

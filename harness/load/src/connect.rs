@@ -17,8 +17,9 @@ const OPENING_MAX: usize = 1_024;
 pub async fn all(file: &LoadFile, indices: Range<u32>) -> anyhow::Result<Vec<ClientLoop>> {
     let here = indices.end - indices.start;
     // Each process has its share of the connections, and one at least.
-    let connections = u64::from(file.load.connections()) * u64::from(here);
-    let connections = connections.div_ceil(u64::from(file.clients)) as u32;
+    let before =
+        |client| u64::from(file.load.connections()) * u64::from(client) / u64::from(file.clients);
+    let connections = (before(indices.end) - before(indices.start)).max(1) as u32;
     let (first, second) = (indices.start, indices.start + connections.min(here));
     let mut clients = Vec::new();
     let mut connecting = JoinSet::new();

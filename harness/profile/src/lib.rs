@@ -103,6 +103,11 @@ fn check(arguments: &ProfileArguments, experiment: &Experiment) -> anyhow::Resul
             "--inventory: only processes on this machine can be profiled",
         ));
     }
+    if experiment.load_processes > 1 {
+        return Err(usage(
+            "--load-processes: a profile watches only one; leave out this flag",
+        ));
+    }
     if let Some(fault) = experiment.faults.first() {
         return Err(usage(format!(
             "{}: only steady runs are profiled; use `synod run` for faults",

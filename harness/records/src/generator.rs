@@ -25,11 +25,11 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// Of several processes, the worst in each respect; `None` if one of them did not look. Their clocks differ, so when
-    /// the pauses were is not kept.
+    /// Of several processes, the worst in each respect; `None` if one of them did not look. The times of the pauses are
+    /// those of the one that paused longest.
     pub fn worst(mut parts: impl Iterator<Item = Option<Generator>>) -> Option<Generator> {
         let first = parts.next()??;
-        let worst = parts.try_fold(first, |worst, part| {
+        parts.try_fold(first, |worst, part| {
             let part = part?;
             let waited = worst.waited_share.zip(part.waited_share);
             let lateness = worst.lateness_us.zip(part.lateness_us);
@@ -39,12 +39,11 @@ impl Generator {
                 longest_pause_ms: worst.longest_pause_ms.max(part.longest_pause_ms),
                 pauses_ms: worst.pauses_ms.max(part.pauses_ms),
                 lateness_us: lateness.map(|(a, b)| a.worst(b)),
-                pauses: Vec::new(),
+                pauses: match part.longest_pause_ms > worst.longest_pause_ms {
+                    true => part.pauses,
+                    false => worst.pauses,
+                },
             })
-        });
-        worst.map(|worst| Generator {
-            pauses: Vec::new(),
-            ..worst
         })
     }
 

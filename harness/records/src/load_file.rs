@@ -94,6 +94,17 @@ pub struct LoadPart {
     pub clients: u32,
 }
 
+impl LoadPart {
+    /// The `nth` of so many equal parts of all clients, from 0. It may be empty.
+    pub fn of(clients: u32, nth: u32, parts: u32) -> LoadPart {
+        let [first_client, end] = [nth, nth + 1].map(|nth| (nth * clients).div_ceil(parts));
+        LoadPart {
+            first_client,
+            clients: end - first_client,
+        }
+    }
+}
+
 /// How commands are offered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

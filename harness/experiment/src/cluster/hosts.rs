@@ -219,21 +219,14 @@ fn client_places(
 ) -> anyhow::Result<Vec<ClientPlace>> {
     let clients = plan.load.clients();
     let hosts = inventory.with_role(Role::Client);
-    let (count, mut first_client) = (hosts.len() as u32, 0);
+    let count = hosts.len() as u32;
     let mut places = Vec::new();
     for (nth, index) in (0..).zip(hosts) {
-        let here = clients / count + u32::from(nth < clients % count);
-        if here == 0 {
-            continue;
+        let part = LoadPart::of(clients, nth, count);
+        if part.clients > 0 {
+            let folder = Folder::of(fleet.host(index)?, name)?;
+            places.push(ClientPlace { folder, part });
         }
-        places.push(ClientPlace {
-            folder: Folder::of(fleet.host(index)?, name)?,
-            part: LoadPart {
-                first_client,
-                clients: here,
-            },
-        });
-        first_client += here;
     }
     Ok(places)
 }

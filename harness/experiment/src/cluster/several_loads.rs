@@ -1,4 +1,4 @@
-//! Clients on several machines as one load: they begin together, are watched together, and give one result.
+//! Clients in several processes as one load: they begin together, are watched together, and give one result.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,10 +23,38 @@ const CLOCK_EXCHANGES: usize = 16;
 /// Events that wait to be handled; a part that has more waits as well.
 const EVENTS_MAX: usize = 64;
 
-/// One machine's clients.
+/// The clients of one process.
 pub struct Part {
     pub process: Process,
-    pub folder: Folder,
+    pub output: Output,
+}
+
+/// The folder in which a part writes its files.
+#[derive(Clone)]
+pub enum Output {
+    Here(PathBuf),
+    OnHost(Folder),
+}
+
+impl Output {
+    /// The files of a host are copied to `results`, and stay there.
+    async fn read(&self, results: &Path) -> anyhow::Result<PartFiles> {
+        match self {
+            Output::Here(folder) => PartFiles::read(
+                &folder.join(names::LATENCIES),
+                &folder.join(names::TIMELINE),
+            ),
+            Output::OnHost(folder) => {
+                let host = &folder.host;
+                let latencies = results.join(format!("latency-{}.hlog", host.name()));
+                let timeline = results.join(format!("timeline-{}.csv", host.name()));
+                host.fetch(&folder.file(names::LATENCIES), &latencies)
+                    .await?;
+                host.fetch(&folder.file(names::TIMELINE), &timeline).await?;
+                PartFiles::read(&latencies, &timeline)
+            }
+        }
+    }
 }
 
 /// An event of a part, or why it ended.
@@ -37,13 +65,13 @@ pub fn follow(parts: Vec<Part>, results: PathBuf, progress: Arc<Progress>) -> Lo
     let (milestones, receiver) = channel(MILESTONES);
     let (stop, stopped) = channel(1);
     let follower = tokio::spawn(async move {
-        let folders: Vec<Folder> = parts.iter().map(|part| part.folder.clone()).collect();
+        let outputs: Vec<Output> = parts.iter().map(|part| part.output.clone()).collect();
         let mut parts = parts;
         let uncertainty = begin_together(&mut parts).await?;
         progress.step("the clients are connected, warming up");
         let mut parts = Parts::new(parts, milestones, progress);
         parts.play(stopped).await?;
-        let mut result = parts.result(&folders, &results).await?;
+        let mut result = parts.result(&outputs, &results).await?;
         result.start_uncertainty_us = Some(uncertainty.as_nanos() as f64 / 1e3);
         // Nobody listens any more if the run was given up.
         let _ = parts.milestones.try_send(Event::Result(Box::new(result)));
@@ -257,28 +285,14 @@ impl Parts {
         }
     }
 
-    /// Fetches what the parts wrote and merges it; each machine's own files stay beside.
-    async fn result(&mut self, folders: &[Folder], results: &Path) -> anyhow::Result<LoadResult> {
+    /// Merges what the parts wrote.
+    async fn result(&mut self, outputs: &[Output], results: &Path) -> anyhow::Result<LoadResult> {
         self.progress.clear();
         let mut parts = Vec::new();
-        for (state, folder) in self.states.iter_mut().zip(folders) {
-            let Some(result) = state.result.take() else {
-                continue;
-            };
-            let host = folder.host.name();
-            let (latencies, timeline) = (
-                results.join(format!("latency-{host}.hlog")),
-                results.join(format!("timeline-{host}.csv")),
-            );
-            folder
-                .host
-                .fetch(&folder.file(names::LATENCIES), &latencies)
-                .await?;
-            folder
-                .host
-                .fetch(&folder.file(names::TIMELINE), &timeline)
-                .await?;
-            parts.push((*result, PartFiles::read(&latencies, &timeline)?));
+        for (state, output) in self.states.iter_mut().zip(outputs) {
+            if let Some(result) = state.result.take() {
+                parts.push((*result, output.read(results).await?));
+            }
         }
         let reason = self.incomplete.take();
         if parts.is_empty() {

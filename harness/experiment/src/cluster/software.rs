@@ -13,6 +13,8 @@ use synod_cluster::inventory::ReplicaPlace;
 use synod_engine::ids::ReplicaId;
 use synod_network::host::Host;
 use synod_network::hosts::Hosts as NetworkHosts;
+use synod_records::load_file::LoadPart;
+use synod_records::names;
 use synod_records::recipe::Server;
 use synod_records::system::Family;
 
@@ -36,6 +38,15 @@ pub struct Servers {
     each: BTreeMap<ReplicaId, Server>,
     /// Where clients reach them, in the order of their ids.
     addresses: String,
+}
+
+/// Which clients a load process plays, and where.
+#[derive(Clone, Copy)]
+pub enum Share<'a> {
+    All,
+    /// One of several on this machine, counted from 0.
+    Here(u32, LoadPart),
+    OnHost(&'a Hosts, &'a ClientPlace),
 }
 
 impl Software {
@@ -116,40 +127,35 @@ impl Software {
         })
     }
 
-    /// What plays all clients from here, or those of one host.
-    pub fn load(
-        &self,
-        plan: &Plan,
-        layout: &Layout,
-        on_host: Option<(&Hosts, &ClientPlace)>,
-    ) -> anyhow::Result<Program> {
-        let folder = on_host.map(|(_, place)| &place.folder);
-        let name = match folder {
-            None => "the load".to_owned(),
-            Some(folder) => format!("the load on host {}", folder.host.name()),
+    /// What plays the clients, or some of them.
+    pub fn load(&self, plan: &Plan, layout: &Layout, share: Share<'_>) -> anyhow::Result<Program> {
+        let (name, out, part, on_host) = match share {
+            Share::All => ("the load".to_owned(), text(&layout.results)?, None, None),
+            Share::Here(nth, part) => {
+                let name = format!("load process {}", nth + 1);
+                (name, text(&layout.load_folder(nth))?, Some(part), None)
+            }
+            Share::OnHost(hosts, ClientPlace { folder, part }) => {
+                let name = format!("the load on host {}", folder.host.name());
+                (
+                    name,
+                    folder.path().to_owned(),
+                    Some(*part),
+                    Some((hosts, folder)),
+                )
+            }
         };
         let (program, arguments) = match self {
             Software::Replicas => {
-                let (own, config) = match on_host {
-                    None => (own()?, text(&layout.load_config())?),
-                    Some((hosts, ClientPlace { folder, .. })) => {
-                        (hosts.programs.own.path_in(folder), folder.file("load.toml"))
-                    }
+                let own = match on_host {
+                    None => own()?,
+                    Some((hosts, folder)) => hosts.programs.own.path_in(folder),
                 };
-                (
-                    own,
-                    ["load-process", "--config", &config]
-                        .map(str::to_owned)
-                        .to_vec(),
-                )
+                let config = format!("{out}/{}", names::LOAD);
+                (own, vec!["load-process".into(), "--config".into(), config])
             }
             Software::Servers(servers) => {
-                let out = match folder {
-                    None => text(&layout.results)?,
-                    Some(folder) => folder.path().to_owned(),
-                };
-                let part = on_host.map(|(_, place)| place.part);
-                let adapter = adapter(plan, on_host.map(|(hosts, place)| (hosts, &place.folder)))?;
+                let adapter = adapter(plan, on_host)?;
                 let clients = AdapterLoad {
                     addresses: &servers.addresses,
                     load: plan.load,

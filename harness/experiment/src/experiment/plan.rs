@@ -58,6 +58,7 @@ pub struct Plan {
     /// The machines to run on, if not this one alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<PathBuf>,
+    pub load_processes: u32,
     pub keep_data: bool,
     pub check_history: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,6 +115,7 @@ impl Plan {
             calibrations: experiment.out.clone(),
             data: experiment.data.clone(),
             inventory: experiment.inventory.clone(),
+            load_processes: experiment.load_processes,
             keep_data: experiment.keep_data,
             check_history: experiment.check_history,
             surge: experiment.surge,

@@ -16,7 +16,7 @@ use synod_records::load_file::Load;
 use synod_records::system::{Family, Transport};
 use synod_transport::client::OUTSTANDING_BYTES_MAX;
 
-use super::{Experiment, RequestedFault, WrittenIn};
+use super::{Experiment, LOAD_PROCESSES_MAX, RequestedFault, WrittenIn};
 use crate::fault::{Action, FAULTS_MAX, Fault, Verb};
 use crate::{loop_disks, power};
 
@@ -37,7 +37,34 @@ impl Experiment {
         self.check_history()?;
         self.check_mix()?;
         self.check_durability()?;
-        Ok(())
+        self.check_load_processes()
+    }
+
+    fn check_load_processes(&self) -> anyhow::Result<()> {
+        let name = |flag, key| self.written_in.name(flag, key);
+        let needs_one = [
+            (self.surge.is_some(), "--surge"),
+            (self.check_history, "--check-history"),
+            (self.load.greedy().is_some(), name("--greedy", "greedy")),
+        ];
+        let (processes, connections) = (self.load_processes, self.load.connections());
+        let why = match needs_one.iter().find(|(is_asked_for, _)| *is_asked_for) {
+            _ if processes == 1 => return Ok(()),
+            _ if !(1..=LOAD_PROCESSES_MAX).contains(&processes) => {
+                format!("expected 1 to {LOAD_PROCESSES_MAX}")
+            }
+            _ if self.inventory.is_some() => {
+                "an inventory has one for each host with the role `client`; add hosts there".into()
+            }
+            Some((_, what)) => format!("{what} needs all clients in one process"),
+            None if processes > connections => format!(
+                "each needs a connection, and this load has {connections}; raise {}",
+                name("--clients and --connections", "clients and connections")
+            ),
+            None => return Ok(()),
+        };
+        let name = name("--load-processes", "load_processes =");
+        Err(usage(format!("{name} {processes}: {why}")))
     }
 
     fn check_durability(&self) -> anyhow::Result<()> {

@@ -7,7 +7,7 @@ use synod_node::choices::{Acknowledgement, MachineChoice};
 use synod_process::numbers::{count, percent, seconds};
 use synod_records::system::{System, Transport};
 
-use crate::experiment::{CLIENTS_MAX, Experiment, MixArguments};
+use crate::experiment::{CLIENTS_MAX, Experiment, LOAD_PROCESSES_MAX, MixArguments};
 use crate::fault::Fault;
 use crate::matrix::Matrix;
 
@@ -34,13 +34,16 @@ pub struct CompareArguments {
     /// Open loops: commands per second, separated by commas
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = count::<u64>(1..=100_000_000))]
     pub rate: Vec<u64>,
-    /// Client sessions, all of them in one process; several numbers, separated by commas, are compared
+    /// Client sessions; several numbers, separated by commas, are compared
     #[arg(long, default_value = "4", value_name = "LIST", value_delimiter = ',', value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
     pub clients: Vec<u32>,
     /// Connections to each replica that the clients of Synod share over QUIC; those of other systems have their own
     /// [default: 4, or fewer for fewer clients]
     #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
     pub connections: Option<u32>,
+    /// Processes on this machine that share the clients and their connections, for a load that one core can't make [default: 1]
+    #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(LOAD_PROCESSES_MAX)))]
+    pub load_processes: Option<u32>,
     /// Runs of each system under each load, interleaved
     #[arg(long, default_value_t = Matrix::default().repeat, value_name = "N", value_parser = count::<u32>(1..=1_000))]
     pub repeat: u32,
@@ -139,6 +142,6 @@ Example of a matrix; whatever is left out has the default of `synod compare`:\n\
 \x20 outstanding = [1024]          # closed loops; open ones are rates = [100000]\n\
 \x20 repeat = 5\n\
 Other keys: title, seconds, warmup_s, clients, connections, greedy, state_machine, reads, consistency, keys,\n\
-\x20 durability, network, loss_percent, faults.\n\
+\x20 load_processes, durability, network, loss_percent, faults.\n\
 \n\
 After an interruption, the same command continues with the runs that are missing. Exit codes: 0 all is well, 1 a run failed, 2 wrong usage.";

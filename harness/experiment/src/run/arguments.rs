@@ -12,8 +12,8 @@ use synod_records::surge::Surge;
 use synod_records::system::{System, Transport};
 
 use crate::experiment::{
-    CLIENTS_MAX, CONNECTIONS_DEFAULT, Experiment, MixArguments, OUTSTANDING_DEFAULT,
-    RequestedFault, Tuning, WrittenIn,
+    CLIENTS_MAX, CONNECTIONS_DEFAULT, Experiment, LOAD_PROCESSES_MAX, MixArguments,
+    OUTSTANDING_DEFAULT, RequestedFault, Tuning, WrittenIn,
 };
 use crate::fault::Fault;
 use crate::power::Skipped;
@@ -40,13 +40,16 @@ pub struct RunArguments {
     /// window on. The rate need not be held then
     #[arg(long, value_name = "Fx@S+S", requires = "rate")]
     pub surge: Option<Surge>,
-    /// Client sessions, all of them in one process
+    /// Client sessions
     #[arg(long, default_value_t = Experiment::default().clients(), value_name = "N", value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
     pub clients: u32,
     /// Connections to each replica that the clients share, as in a service with many users. With as many as there are clients,
     /// each has its own, as if all were processes of their own [default: 4, or fewer for fewer clients]
     #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
     pub connections: Option<u32>,
+    /// Processes on this machine that share the clients and their connections, for a load that one core can't make [default: 1]
+    #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(LOAD_PROCESSES_MAX)))]
+    pub load_processes: Option<u32>,
     /// Closed loop: adds a client with this many commands in flight, whose latency is not counted. The throughput includes it,
     /// and the latency shows what it does to the others
     #[arg(long, value_name = "N", conflicts_with = "rate", value_parser = count::<u32>(1..=1_000_000))]
@@ -194,6 +197,7 @@ impl RunArguments {
             },
             snapshot_distance_bytes: self.snapshot_distance,
             load: self.load(),
+            load_processes: self.load_processes.unwrap_or(1),
             payload_bytes: self.payload,
             mix: self.mix.mix(),
             surge: self.surge,

@@ -123,7 +123,7 @@ pub fn punctual(generator: &Generator) -> String {
         text.push_str(&format!(", commands left late by p99 {p99}, max {max}"));
     }
     if generator.busy_share >= BUSY_SHARE_MAX {
-        text.push_str("; BUSY ALL THE TIME: the throughput may be limited by the load process, not by the system");
+        text.push_str("; BUSY ALL THE TIME: the throughput may be limited by the load process, not by the system (see --load-processes)");
     }
     text
 }
