@@ -3,22 +3,32 @@
 
     harness/scenarios/pairs.py ./synod-before target/release/synod -- --clients 256 --outstanding 256
     harness/scenarios/pairs.py --pairs 20 ./synod-before ./synod-after -- --network ethernet --payload 1024
+    harness/scenarios/pairs.py --slices --pairs 4 --seconds 8 ./synod-before ./synod-after -- --outstanding 64
 
 What follows "--" is passed to `synod run`. A shared machine changes its speed within minutes, so each figure of the second build
 is divided by that of the first in the same pair, and the builds take turns to begin. The table has the geometric mean of these
 ratios with its standard error: a ratio within two errors of 1 shows nothing. The same goes to pairs.json in --out, with every run.
+
+With --slices, the runs of a pair are made at the same time, and their loads take turns every 70 ms. That shows much smaller
+differences. It is for closed loops without faults, and only its ratios count: each load is stopped half of the time, so it has half
+the throughput and no meaningful p99. Such a run has failed only if a command has, or if the check of the logs finds something.
+
 Needs Python 3.8 and nothing else. Exit code 1: a run failed.
 """
 
 import argparse
+import functools
 import json
 import math
 import pathlib
+import signal
 import statistics
 import sys
+import time
 
 sys.dont_write_bytecode = True
 from runs import Runs, cpu, median, p50, p99, throughput
+from slices import in_slices
 
 FIGURES = {
     "commands/s": throughput,
@@ -27,6 +37,26 @@ FIGURES = {
     "replica CPU per command, us": cpu,
     "client CPU per command, us": lambda result: result["client_cpu_us_per_command"],
 }
+# Flags of `synod run` with which a load can't be stopped, or is not one process of this machine.
+NOT_IN_SLICES = ("--rate", "--fault", "--kill-leader-after", "--load-processes", "--inventory")
+HARMS = ("failed", "lost", "duplicated", "disordered", "diverged")
+
+
+def one_by_one(builds, arguments):
+    return [runs.run(arguments.flags, seconds=arguments.seconds, warmup=1) for runs in builds]
+
+
+def together(builds, arguments):
+    ways = {}
+    for nth, runs in enumerate(builds):
+        name = f"slices-{time.time_ns()}-{nth}"
+        command = ["run", "--warmup", 1, "--name", name, *arguments.flags]
+        ways[name] = functools.partial(runs.call, command, arguments.seconds, f"data-{nth}")
+    results = in_slices(ways)
+    for runs, result in zip(builds, results):
+        runs.failures += [f"{result['name']}: {result[harm]} {harm}" for harm in HARMS if result[harm]]
+        runs.failures += result["verification"]["findings"]
+    return results
 
 
 def compare(first, second, figure):
@@ -42,6 +72,7 @@ def parse():
     parser.add_argument("builds", nargs=2, metavar="SYNOD", type=pathlib.Path, help="the first and the second program")
     parser.add_argument("--pairs", type=int, default=10, help="[default: %(default)s]")
     parser.add_argument("--seconds", type=int, default=2, help="of each run [default: %(default)s]")
+    parser.add_argument("--slices", action="store_true", help="make the runs of a pair at the same time, in turns")
     parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("results/pairs"), help="[default: %(default)s]")
     parser.add_argument("--data", help="folder for the data of the replicas, on a real disk")
     words = sys.argv[1:]
@@ -53,20 +84,28 @@ def parse():
         if not build.is_file():
             parser.error(f"{build} is no file: build synod at that commit, and copy target/release/synod")
     arguments.flags, arguments.programs = words[end + 1 :], None
+    for flag in arguments.flags:
+        if arguments.slices and flag.partition("=")[0] in NOT_IN_SLICES:
+            parser.error(f"{flag} can't be measured with --slices, which needs one undisturbed closed loop on this machine")
     return arguments
 
 
 def main():
     arguments = parse()
     arguments.out.mkdir(parents=True, exist_ok=True)
-    runs, results = Runs(arguments), ([], [])
+    for ending in (signal.SIGTERM, signal.SIGHUP):
+        # A load that is stopped has to be continued first.
+        signal.signal(ending, lambda number, _: sys.exit(128 + number))
+    builds = [Runs(argparse.Namespace(**vars(arguments), synod=str(build.resolve()))) for build in arguments.builds]
+    measure, pairs = together if arguments.slices else one_by_one, []
     for nth in range(arguments.pairs):
-        for which in (nth % 2, 1 - nth % 2):
-            arguments.synod = str(arguments.builds[which].resolve())
-            results[which].append(runs.run(arguments.flags, seconds=arguments.seconds, warmup=1))
-    commits, last = [each[0]["commit"] for each in results], runs.last
-    figures = {name: compare(*results, figure) for name, figure in FIGURES.items()}
-    report = {"schema_version": 1, "flags": arguments.flags, "commits": commits, "figures": figures, "problems": runs.failures}
+        order = slice(None, None, -1 if nth % 2 else 1)
+        pairs.append(measure(builds[order], arguments)[order])
+    commits, last = [result["commit"] for result in pairs[0]], pairs[-1][-1]
+    figures = {name: compare(*zip(*pairs), figure) for name, figure in FIGURES.items() if not (arguments.slices and figure is p99)}
+    problems = [problem for runs in builds for problem in runs.failures]
+    report = {"schema_version": 1, "flags": arguments.flags, "slices": arguments.slices, "commits": commits}
+    report.update(figures=figures, problems=problems)
     report.update({key: last[key] for key in ("machine", "network", "durability")})
     path = arguments.out / "pairs.json"
     path.write_text(json.dumps(report, indent=2) + "\n")
@@ -74,9 +113,9 @@ def main():
     print(f"{'median':<30}{commits[0]:>20}{commits[1]:>20}  second / first")
     for name, found in figures.items():
         print(f"{name:<30}{found['first']:>20,.2f}{found['second']:>20,.2f}  {found['ratio']:.3f} +- {found['error']:.3f}")
-    for problem in runs.failures:
+    for problem in problems:
         print(f"PROBLEM: {problem}")
-    return int(bool(runs.failures))
+    return int(bool(problems))
 
 
 if __name__ == "__main__":

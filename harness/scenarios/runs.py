@@ -31,7 +31,7 @@ class Runs:
         data = pathlib.Path(self.arguments.data or self.arguments.out) / folder
         command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
         command = [*self.prefix, self.arguments.synod, *map(str, command)]
-        print("  ", " ".join(command[1:]), file=sys.stderr, flush=True)
+        sys.stderr.write(f"   {' '.join(command[1:])}\n")
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=seconds + SPARE_S)
         try:
             return json.loads(done.stdout)
