@@ -213,7 +213,9 @@ impl Replica {
         let ballot = heartbeat.ballot;
         let commit_index = heartbeat.commit_index;
         self.see_ballot(ballot);
-        self.peer_commit_indexes.observe(from, commit_index);
+        let own = self.slots.commit_index();
+        self.peer_commit_indexes
+            .observe(now, from, commit_index, own);
         if !self.config.voters.contains(from) {
             self.nonvoters.on_heartbeat(now, from, &heartbeat);
         }
@@ -314,13 +316,22 @@ impl Replica {
         );
     }
 
-    /// Frees the chosen values that no peer will fetch, and those for which there is no room.
+    /// Frees the chosen values that no peer is likely to fetch, and those for which there is no room.
     pub(super) fn evict(&mut self, now: Time) {
         let nonvoters = self.nonvoters.heard(now, &self.config);
         let peers = self.voting_peers().iter().chain(nonvoters.iter()).collect();
         let commit_index = self.slots.commit_index();
-        let slots_max = self.peer_commit_indexes.slots_to_keep(peers, commit_index);
-        let bytes_max = self.config.limits.cache_bytes_max;
+        let known = &self.peer_commit_indexes;
+        let (slots_max, bytes_max) = match &self.role {
+            Role::Leader(leader) => (
+                known.slots_to_keep(peers, commit_index, |peer| leader.acknowledged_by(peer)),
+                self.config.limits.cache_bytes_max,
+            ),
+            Role::Follower | Role::Candidate(_) => (
+                known.slots_to_keep(peers, commit_index, |_| Slot::ZERO),
+                known.follower_bytes_max(now, peers, &self.config),
+            ),
+        };
         self.slots
             .evict(bytes_max, slots_max, self.persist.durable());
     }

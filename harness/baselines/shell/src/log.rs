@@ -11,9 +11,9 @@ use synod_engine::message::Value;
 const TAIL_SLOTS_MAX: usize = 65_536;
 
 /// How many bytes of applied values stay in memory. Synod frees those that every peer has, which saves CPU time. A follower of the
-/// libraries doesn't know which these are, so it keeps about as much as that comes to under load.
+/// libraries doesn't know which these are, so it keeps as much as one of Synod's does while its peers keep up.
 pub fn tail_bytes_max(leads: bool, cache_bytes_max: usize) -> usize {
-    const FOLLOWER_BYTES_MAX: usize = 2 << 20;
+    const FOLLOWER_BYTES_MAX: usize = 512 << 10;
     match leads {
         true => cache_bytes_max,
         false => cache_bytes_max.min(FOLLOWER_BYTES_MAX),
