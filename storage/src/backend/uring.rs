@@ -68,7 +68,7 @@ impl UringWriter {
             .register_eventfd(signal.as_fd().as_raw_fd())?;
         let buffers = (0..writes_max)
             .map(|i| AlignedBuffer::numbered(group_bytes, i as u16))
-            .collect();
+            .collect::<io::Result<_>>()?;
         let mut writer = UringWriter {
             ring,
             buffers,
