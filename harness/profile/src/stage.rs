@@ -15,11 +15,15 @@ pub fn of(frames: &[&str]) -> Stage {
         0 => (Stage::Other, frames),
         _ => (Stage::KernelOther, &frames[frames.len() - depth..]),
     };
-    let known = readable.iter().rev().find_map(|frame| of_frame(frame));
-    let is_for_network = || frames.iter().any(|frame| frame.contains(NETWORK_RING));
+    let mut upwards = readable.iter().rev();
+    let known = upwards.find_map(|frame| Some((frame, of_frame(frame)?)));
+    let is_for_network = || frames.iter().any(|frame| frame.contains(NETWORK_DRIVER));
     match known {
-        Some(Stage::KernelDisk) if is_for_network() => Stage::KernelNetwork,
-        known => known.unwrap_or(unknown),
+        Some((frame, Stage::KernelDisk)) if frame.contains("io_uring") && is_for_network() => {
+            Stage::KernelNetwork
+        }
+        Some((_, stage)) => stage,
+        None => unknown,
     }
 }
 
@@ -31,8 +35,8 @@ pub fn knows(leaf: &str) -> bool {
 /// What kernel frames end with in collapsed stacks, as Brendan Gregg's stackcollapse-perf marks them.
 pub const KERNEL_MARK: &str = "_[k]";
 
-/// The module through which a replica receives and sends with io_uring.
-const NETWORK_RING: &str = "synod_transport::driver::uring";
+/// The module through which a replica receives and sends. The functions of its ring may be inlined into any of the others.
+const NETWORK_DRIVER: &str = "synod_transport::driver";
 /// How the functions of that library begin. Many other names contain this, such as those of strings and of io_uring.
 const RING_LIBRARY: &str = "ring::";
 
@@ -131,6 +135,7 @@ const KERNEL: &[(&str, Stage)] = &[
     ("__arm64_sys_recv", Stage::KernelNetwork),
     ("io_uring", Stage::KernelDisk),
     ("__do_sys_io_uring", Stage::KernelDisk),
+    ("__se_sys_io_uring", Stage::KernelDisk),
     ("__x64_sys_io_uring", Stage::KernelDisk),
     ("__arm64_sys_io_uring", Stage::KernelDisk),
     ("io_wq_", Stage::KernelDisk),
@@ -213,14 +218,24 @@ mod tests {
     #[test]
     fn a_ring_is_told_from_the_library_of_that_name_and_belongs_to_its_user() {
         let enter = "do_syscall_64_[k];__do_sys_io_uring_enter_[k]";
-        let (disk, network) = ("synod_storage::backend::uring::submit", NETWORK_RING);
+        let (disk, network) = (
+            "synod_storage::backend::uring::submit",
+            "synod_transport::driver::socket::DatagramSocket::sleep",
+        );
         assert_eq!(of(&format!("{network};{enter}")), Stage::KernelNetwork);
         assert_eq!(of(&format!("{disk};{enter}")), Stage::KernelDisk);
+        let built_by_clang = format!("{network};__se_sys_io_uring_enter_[k]");
+        assert_eq!(of(&built_by_clang), Stage::KernelNetwork);
+        let interrupted = format!("{network};{enter};blk_done_softirq_[k]");
+        assert_eq!(of(&interrupted), Stage::KernelDisk);
         assert_eq!(
             of(&format!("{disk};io_uring::submit::enter")),
             Stage::Persist
         );
-        assert_eq!(of(&format!("{network}::Ring::reap")), Stage::Quic);
+        assert_eq!(
+            of("synod_transport::driver::uring::Ring::reap"),
+            Stage::Quic
+        );
         assert_eq!(of("alloc::string::String::push"), Stage::Other);
         assert_eq!(
             of("<ring::aead::Tag as core::convert::AsRef>::as_ref"),
