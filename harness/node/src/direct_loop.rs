@@ -148,13 +148,12 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
             false => self.clock.instant_at(self.node.deadline()),
         };
         // To be woken costs more than what a leader has to do when its own disk is the first to have finished.
-        let awaits_disk = self.node.awaits_disk();
-        let disk = awaits_disk.then(|| self.wal_event.as_fd());
+        let disk = self.node.awaits_disk().then(|| self.wal_event.as_fd());
         let woken = self.node.sleep(until, [Some(stop.as_fd()), disk]);
         let woken = woken.context("the replica cannot wait for its socket")?;
         let [stop, wal_event] = woken.by_events;
-        if wal_event || !awaits_disk {
-            // Only resets it: each turn looks for what the disk has finished.
+        if wal_event {
+            // Only resets it: each turn looks for what the disk has finished. While nobody waits for the disk, it may stay set.
             let _ = rustix::io::read(&self.wal_event, &mut [0; 8]);
         }
         Ok(Woken {
