@@ -14,6 +14,7 @@ a run failed.
 """
 
 import argparse
+import functools
 import json
 import os
 import pathlib
@@ -234,6 +235,20 @@ def thrift(runs):
     return figures
 
 
+def polling(runs):
+    """What it gains and costs if replicas don't sleep under load. Those of raft-rs can do the same."""
+    figures = {}
+    for outstanding in (1, 64, 1024):
+        loads = [["--outstanding", outstanding, *way] for way in (["--busy-poll"], [])]
+        ways = [functools.partial(runs.run, load, subject, seconds=2, warmup=1) for subject in (SYNOD, TCP) for load in loads]
+        synod, sleeping, *tcps = runs.in_turns(ways)
+        for figure in (throughput, cpu):
+            figures[f"{outstanding:,}: {figure.__name__} / sleeping"] = summary(figure(on) / figure(off) for on, off in zip(synod, sleeping))
+        faster = max(tcps, key=lambda tcp: median(tcp, throughput))
+        figures[f"{outstanding:,}: throughput / faster TCP"] = summary(throughput(on) / throughput(tcp) for on, tcp in zip(synod, faster))
+    return figures
+
+
 def own_connections(clients, outstanding):
     return ["--clients", clients, "--connections", clients, "--outstanding", outstanding]
 
@@ -383,6 +398,7 @@ ROWS = [
     ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
     ("bound", "loopback, a protocol that costs nothing", 10, bound),
     ("thrift", "with thrift, divided by without", 5, thrift),
+    ("polling", "loopback, replicas that poll under load", 7, polling),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
     ("lingering", "loopback, 400,000 commands/s, batches that linger", 3, lingering),

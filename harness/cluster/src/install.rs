@@ -92,6 +92,7 @@ fn replica_file(replica: &Placed, started: &Started) -> anyhow::Result<ReplicaFi
         backend: options.backend,
         mtu_max: options.mtu,
         idle_spin_us: None,
+        busy_poll: None,
         preferred_leader: None,
         // Different for each replica, so that their back-offs are.
         seed: u64::from(replica.id.0),

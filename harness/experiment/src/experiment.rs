@@ -98,6 +98,8 @@ pub struct Tuning {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_spin_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub busy_poll: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<DriverChoice>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fragments: Option<bool>,

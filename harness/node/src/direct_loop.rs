@@ -66,7 +66,7 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
         Ok(DirectLoop {
             node: opened.node,
             wal_event: opened.wal_event,
-            idle_spin: IdleSpin::new(opened.idle_spin),
+            idle_spin: opened.idle_spin,
             clock,
         })
     }
@@ -108,7 +108,7 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
             }
             #[cfg(feature = "slowdown")]
             slowdown.pause();
-            let spinning = self.idle_spin.start(self.clock.now());
+            let spinning = self.idle_spin.start(self.clock.now(), self.node.deadline());
             let has_news = spinning.is_some_and(|spinning| self.spin(spinning));
             if end_at.is_some_and(|at| self.node.has_retired() || Instant::now() >= at) {
                 // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
@@ -333,7 +333,7 @@ mod tests {
         let turning = DirectLoop {
             node,
             wal_event: eventfd(0, EventfdFlags::NONBLOCK).expect("an event"),
-            idle_spin: IdleSpin::new(spin),
+            idle_spin: IdleSpin::new(spin, false),
             clock: Clock::start(),
         };
         (turning, network)
@@ -355,7 +355,10 @@ mod tests {
     fn news_on_which_nothing_depends_needs_no_turn() {
         let (mut turning, _) = counting(3, false, Duration::from_micros(1));
         turning.idle_spin.note(Time(0), &[]);
-        let spinning = turning.idle_spin.start(Time(0)).expect("it was active");
+        let spinning = turning
+            .idle_spin
+            .start(Time(0), Time(1_000))
+            .expect("it was active");
         assert!(!turning.spin(spinning));
     }
 

@@ -54,7 +54,7 @@ pub struct Opened<N, S = Inbox> {
     pub source: S,
     /// Readable when the disk finished something.
     pub wal_event: OwnedFd,
-    pub idle_spin: Duration,
+    pub idle_spin: IdleSpin,
 }
 
 /// A replica that is told to end does so after this time, whether or not it has handed over.
@@ -94,7 +94,7 @@ impl<N: Node> EventLoop<N> {
             node: opened.node,
             inbox: opened.source,
             wal_event,
-            idle_spin: IdleSpin::new(opened.idle_spin),
+            idle_spin: opened.idle_spin,
             clock,
         })
     }
@@ -141,7 +141,7 @@ impl<N: Node> EventLoop<N> {
             }
             // Everything that is ready now comes in before the next turn, so that batches grow under load.
             tokio::task::yield_now().await;
-            if let Some(spinning) = self.idle_spin.start(self.clock.now()) {
+            if let Some(spinning) = self.idle_spin.start(self.clock.now(), self.node.deadline()) {
                 self.spin(spinning).await;
             }
             tokio::select! {

@@ -4,6 +4,8 @@
 //! therefore polls for a short while, but only while that takes nothing from anybody: it offers the core to others at
 //! each step and goes to sleep as soon as one of them takes it. Under load it sleeps at once, for then one wake-up
 //! serves hundreds of commands and the core has better things to do.
+//!
+//! With busy polling it stays awake under load too, and when the core comes back from somebody else.
 
 use std::time::{Duration, Instant};
 
@@ -18,9 +20,11 @@ const LOADED_BYTES_MIN: usize = 4 << 10;
 /// disk, and there is nothing to gain while they do.
 const LOADED_NS: u64 = 50_000_000;
 
+/// Decides whether a replica stays awake after a turn, and how long.
 #[derive(Debug)]
 pub struct IdleSpin {
     budget: Duration,
+    busy_poll: bool,
     loaded_until: Time,
     /// The replica has acted since it was last asked whether to stay awake.
     was_active: bool,
@@ -30,9 +34,10 @@ pub struct IdleSpin {
 
 impl IdleSpin {
     /// `budget` bounds each time awake; zero goes to sleep at once.
-    pub fn new(budget: Duration) -> IdleSpin {
+    pub fn new(budget: Duration, busy_poll: bool) -> IdleSpin {
         IdleSpin {
             budget,
+            busy_poll,
             loaded_until: Time(0),
             was_active: false,
             awake_until: Time(0),
@@ -43,20 +48,21 @@ impl IdleSpin {
     pub fn note(&mut self, now: Time, arrivals: &[Arrival]) {
         self.was_active = true;
         let bytes: usize = arrivals.iter().map(length).sum();
-        if bytes >= LOADED_BYTES_MIN {
+        if bytes >= LOADED_BYTES_MIN && !self.busy_poll {
             self.loaded_until = now.plus(LOADED_NS);
         }
     }
 
-    /// The rest of the time to stay awake, if it is worthwhile.
-    pub fn start(&mut self, now: Time) -> Option<Spinning> {
+    /// The rest of the time to stay awake, if it is worthwhile. It ends at the replica's `deadline`.
+    pub fn start(&mut self, now: Time, deadline: Time) -> Option<Spinning> {
         if std::mem::take(&mut self.was_active) {
             self.awake_until = now.plus(self.budget.as_nanos() as u64);
         }
-        let rest_ns = self.awake_until.since(now);
+        let rest_ns = self.awake_until.min(deadline).since(now);
         let is_worthwhile = rest_ns > 0 && now >= self.loaded_until;
         is_worthwhile.then(|| Spinning {
             until: Instant::now() + Duration::from_nanos(rest_ns),
+            busy_poll: self.busy_poll,
         })
     }
 }
@@ -70,15 +76,16 @@ fn length(arrival: &Arrival) -> usize {
 
 pub struct Spinning {
     until: Instant,
+    busy_poll: bool,
 }
 
 impl Spinning {
-    /// Offers the core to others. False once one of them took it, or the budget is used up.
+    /// Offers the core to others. False once the budget is used up or, without busy polling, one of them took it.
     pub fn goes_on(&mut self) -> bool {
         let before = Instant::now();
         rustix::thread::sched_yield();
         let after = Instant::now();
-        after < self.until && after - before < UNCONTENDED_MAX
+        after < self.until && (self.busy_poll || after - before < UNCONTENDED_MAX)
     }
 }
 
@@ -89,6 +96,8 @@ mod tests {
 
     use super::*;
 
+    const NEVER: Time = Time(u64::MAX);
+
     fn arrival(bytes: usize) -> Arrival {
         Arrival::Peer {
             from: ReplicaId(1),
@@ -98,40 +107,53 @@ mod tests {
 
     #[test]
     fn a_loaded_replica_sleeps_at_once_and_a_quiet_one_stays_awake() {
-        let mut spin = IdleSpin::new(Duration::from_micros(100));
+        let mut spin = IdleSpin::new(Duration::from_micros(100), false);
         spin.note(Time(0), &[arrival(200)]);
-        assert!(spin.start(Time(0)).is_some());
+        assert!(spin.start(Time(0), NEVER).is_some());
         spin.note(
             Time(0),
             &[arrival(LOADED_BYTES_MIN / 2), arrival(LOADED_BYTES_MIN / 2)],
         );
-        assert!(spin.start(Time(0)).is_none());
+        assert!(spin.start(Time(0), NEVER).is_none());
         spin.note(Time(LOADED_NS), &[]);
-        assert!(spin.start(Time(LOADED_NS)).is_some());
-        let mut never = IdleSpin::new(Duration::ZERO);
+        assert!(spin.start(Time(LOADED_NS), NEVER).is_some());
+        let mut never = IdleSpin::new(Duration::ZERO, false);
         never.note(Time(0), &[]);
-        assert!(never.start(Time(0)).is_none());
+        assert!(never.start(Time(0), NEVER).is_none());
+    }
+
+    #[test]
+    fn busy_polling_goes_on_under_load_but_not_beyond_a_deadline() {
+        let mut spin = IdleSpin::new(Duration::from_millis(1), true);
+        spin.note(Time(0), &[arrival(LOADED_BYTES_MIN)]);
+        assert!(spin.start(Time(5), Time(6)).is_some());
+        assert!(spin.start(Time(6), Time(6)).is_none());
+        assert!(spin.start(Time(6), Time(0)).is_none());
     }
 
     #[test]
     fn only_what_the_replica_does_keeps_it_awake() {
-        let mut spin = IdleSpin::new(Duration::from_micros(100));
-        assert!(spin.start(Time(5)).is_none(), "it has done nothing");
+        let mut spin = IdleSpin::new(Duration::from_micros(100), false);
+        assert!(spin.start(Time(5), NEVER).is_none(), "it has done nothing");
         spin.note(Time(0), &[]);
         // The time counts from the end of the turn, however often something else wakes it.
-        assert!(spin.start(Time(80_000)).is_some());
-        assert!(spin.start(Time(179_999)).is_some());
-        assert!(spin.start(Time(180_000)).is_none());
+        assert!(spin.start(Time(80_000), NEVER).is_some());
+        assert!(spin.start(Time(179_999), NEVER).is_some());
+        assert!(spin.start(Time(180_000), NEVER).is_none());
     }
 
     #[test]
     fn spinning_goes_on_within_its_budget_only() {
         let now = Instant::now();
-        let mut over = Spinning { until: now };
+        let mut over = Spinning {
+            until: now,
+            busy_poll: true,
+        };
         assert!(!over.goes_on());
         // Somebody else may take the core, but not every time.
         let mut within = Spinning {
             until: now + Duration::from_secs(3_600),
+            busy_poll: false,
         };
         assert!((0..1_000_000).any(|_| within.goes_on()));
     }

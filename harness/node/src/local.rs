@@ -55,6 +55,7 @@ fn create(directory: &Path, replicas: u8) -> anyhow::Result<()> {
             backend: BackendChoice::Auto,
             mtu_max: None,
             idle_spin_us: None,
+            busy_poll: None,
             preferred_leader: None,
             // Different for each replica, so that their back-offs are.
             seed: u64::from(id.0),

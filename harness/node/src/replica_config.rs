@@ -13,6 +13,7 @@ use crate::certificates::parse_cluster;
 use crate::choices::{BackendChoice, DurabilityChoice};
 use crate::client_file;
 use crate::error::Error;
+use crate::idle_spin::IdleSpin;
 use crate::replica_file::{ReplicaFile, set};
 
 /// Snapshots closer together would be all that a disk does.
@@ -21,6 +22,8 @@ const SNAPSHOT_DISTANCE_BYTES_FLOOR: u64 = 64 << 10;
 const SNAPSHOT_STEP_BYTES_CEILING: usize = 1 << 20;
 /// Long enough to bridge a durable write of a peer, short enough that an idle cluster sleeps.
 const IDLE_SPIN_US_DEFAULT: u64 = 200;
+/// With busy polling it has to bridge a whole slot under load.
+const BUSY_POLL_US_DEFAULT: u64 = 1_000;
 /// What the identity of a data directory and the first message between replicas have room for.
 const MACHINE_NAME_BYTES_MAX: usize = 8;
 
@@ -68,8 +71,13 @@ impl ReplicaConfig {
     }
 
     #[doc(hidden)]
-    pub fn idle_spin(&self) -> Duration {
-        Duration::from_micros(self.file.idle_spin_us.unwrap_or(IDLE_SPIN_US_DEFAULT))
+    pub fn idle_spin(&self) -> IdleSpin {
+        let busy_poll = self.file.busy_poll.unwrap_or(false);
+        let us = self.file.idle_spin_us.unwrap_or(match busy_poll {
+            true => BUSY_POLL_US_DEFAULT,
+            false => IDLE_SPIN_US_DEFAULT,
+        });
+        IdleSpin::new(Duration::from_micros(us), busy_poll)
     }
 
     /// Returns everything that is wrong with a file, not only what is met first.

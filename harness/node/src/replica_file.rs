@@ -52,6 +52,9 @@ pub struct ReplicaFile {
     /// How long a replica that was just active stays awake before it sleeps, in microseconds; 0 turns this off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_spin_us: Option<u64>,
+    /// Whether it stays awake under load too, which shortens latencies and takes up to a whole core.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub busy_poll: Option<bool>,
     /// The replica that is to lead whenever it can; the same everywhere. Another leader hands over to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preferred_leader: Option<u8>,

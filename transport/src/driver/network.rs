@@ -179,7 +179,7 @@ impl DirectNetwork {
 
     /// Whether a datagram has arrived, or something else is to be done at once.
     pub fn has_arrived(&mut self) -> bool {
-        self.is_busy() || self.socket.has_arrived()
+        self.deadline().is_some_and(|due| due <= Instant::now()) || self.socket.has_arrived()
     }
 
     /// Sleeps until [`DirectNetwork::receive`] has something to do, one of the events is readable, or `until` has come. It

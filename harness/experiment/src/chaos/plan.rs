@@ -49,6 +49,7 @@ impl ChaosPlan {
                 cache_bytes_max: Some(CACHE_BYTES_MAX),
                 // The cores are needed for everything else.
                 idle_spin_us: Some(0),
+                busy_poll: None,
                 driver: None,
                 fragments: None,
                 thrift_us: None,

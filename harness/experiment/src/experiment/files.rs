@@ -71,6 +71,7 @@ impl Plan {
             backend: self.backend,
             mtu_max: self.mtu_max,
             idle_spin_us: self.tuning.idle_spin_us,
+            busy_poll: self.tuning.busy_poll,
             preferred_leader: None,
             // Different for each replica, so that their back-offs are.
             seed: self.seed.wrapping_mul(64).wrapping_add(u64::from(id.0)),

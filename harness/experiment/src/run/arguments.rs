@@ -112,6 +112,9 @@ pub struct RunArguments {
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
+    /// Let replicas poll instead of sleeping while commands keep coming: lower latency, for up to a whole core each
+    #[arg(long)]
+    pub busy_poll: bool,
     /// Let so many microseconds pass between slots that are not full: fewer syncs and less CPU time in an open loop, while commands
     /// wait for half of that time on average [default: 0]
     #[arg(long, value_name = "US", value_parser = count::<u64>(0..=30_000))]
@@ -193,6 +196,7 @@ impl RunArguments {
                 fragments: self.no_fragments.then_some(false),
                 thrift_us: self.no_thrift.then_some(0),
                 linger_us: self.linger,
+                busy_poll: self.busy_poll.then_some(true),
                 ..Tuning::default()
             },
             snapshot_distance_bytes: self.snapshot_distance,
