@@ -15,7 +15,7 @@ use super::one::{
 };
 
 /// Replica 1 of three, which restarted with slots 1 to `count` chosen.
-fn with_chosen(count: u64, cache_bytes_max: usize) -> One {
+pub fn with_chosen(count: u64, cache_bytes_max: usize) -> One {
     let mut config = config(3);
     config.limits.cache_bytes_max = cache_bytes_max;
     One::restarted(config, Incarnation::FOUNDING, |replay, out| {
@@ -42,54 +42,6 @@ fn a_small_value_is_copied_out_of_the_packets_that_brought_it() {
         let copied = value.as_ptr() != packets.as_ptr();
         assert_eq!(copied, bytes < PINNING_BYTES_MIN, "{bytes} bytes");
     }
-}
-
-#[test]
-fn a_value_stays_in_memory_until_every_peer_has_said_that_it_knows_it() {
-    let mut one = with_chosen(5, 1 << 20);
-    // Returns the first slot that is sent from memory.
-    let mut first_in_memory = |from: u8, commit_index| {
-        one.receive(
-            from,
-            heartbeat(ballot(1, 2), HeartbeatRole::Follower, commit_index),
-        );
-        (1..=5).find(|slot| !one.receive(3, fetch(*slot, *slot)).is_empty())
-    };
-    assert_eq!(first_in_memory(2, 5), Some(1));
-    assert_eq!(first_in_memory(3, 2), Some(3));
-    assert_eq!(first_in_memory(3, 5), None);
-}
-
-#[test]
-fn a_follower_keeps_few_values_unless_a_peer_lags_or_is_silent() {
-    // The first slot in memory, after replica 3 has reported `reported` of two slots, and eight more were chosen at `ms`.
-    let first_in_memory = |reported, ms| {
-        let (mut one, leader) = (with_chosen(2, 32 << 20), ballot(1, 2));
-        for _ in 0..2 {
-            one.receive(2, leading(leader, 2));
-            one.receive(3, heartbeat(leader, HeartbeatRole::Follower, reported));
-        }
-        one.at(ms).receive(2, leading(leader, 2));
-        for slot in 3..=11 {
-            one.receive(2, accept(leader, slot, slot - 1, vec![0; 200 << 10].into()));
-        }
-        (1..=10).find(|slot| !one.receive(3, fetch(*slot, *slot)).is_empty())
-    };
-    let heartbeat_ms = config(3).timers.heartbeat_ns / MS;
-    assert_eq!(first_in_memory(2, heartbeat_ms), Some(9));
-    assert_eq!(first_in_memory(1, heartbeat_ms), Some(2));
-    assert_eq!(first_in_memory(2, 3 * heartbeat_ms), Some(3));
-}
-
-#[test]
-fn a_leader_frees_a_value_when_every_peer_has_acknowledged_it() {
-    let (mut one, own) = One::elected(config(3));
-    let mut is_in_memory_after = |peer| {
-        one.receive(peer, accepted(own, 1));
-        !one.receive(3, fetch(1, 1)).is_empty()
-    };
-    assert!(is_in_memory_after(2));
-    assert!(!is_in_memory_after(3));
 }
 
 #[test]

@@ -5,6 +5,7 @@
 mod acceptor;
 mod admission;
 mod batch;
+mod cache;
 mod candidate;
 mod config;
 mod divergence;

@@ -35,7 +35,7 @@ use synod_engine::config::Config;
 use synod_engine::ids::{
     Ballot, CommandNumber, Incarnation, Lsn, ReplicaId, SessionId, Slot, Time,
 };
-use synod_engine::message::{AcceptedValue, Granted, Message, Promise, Record, Value};
+use synod_engine::message::{AcceptedValue, Chosen, Granted, Message, Promise, Record, Value};
 use synod_engine::output::Output;
 use synod_engine::recovery::DiskSummary;
 use synod_engine::replica::{Input, Replay, Replica};
@@ -302,7 +302,6 @@ impl Script {
             let _ = writeln!(self.printed, "{replica} chooses {slot} {}", bytes(&value));
         }
         for read in out.reads {
-            assert_eq!(read.to, replica, "peers read from memory in these scripts");
             let _ = writeln!(
                 self.printed,
                 "{replica} reads {} to {} back",
@@ -310,7 +309,13 @@ impl Script {
             );
             let values = self.member(replica).newest(read.from, read.through);
             let from = read.from;
-            self.step(replica, Input::ReadBack { from, values });
+            if read.to == replica {
+                self.step(replica, Input::ReadBack { from, values });
+            } else {
+                let mut answer = Output::default();
+                answer.send(read.to, Message::Chosen(Chosen { from, values }));
+                self.collect(replica, answer);
+            }
         }
         self.print_snapshots(replica, &out.parts, &out.incoming, out.trim);
         if let Some(leadership) = out.leadership {
