@@ -2,8 +2,9 @@
 
 /// The size of a cache line on the CPUs that servers have.
 const LINE_BYTES: usize = 64;
-/// The cache that is nearest to the core.
-const NEAREST: i32 = 0;
+/// The cache into which memory is loaded. Of a hundred requests for the first level, a Zen 4 drops most. See
+/// docs/decisions/50-prefetches.md.
+const SECOND_LEVEL: i32 = 1;
 
 /// Something that knows which memory it is going to need, besides its own.
 pub trait Prefetch {
@@ -22,6 +23,12 @@ pub struct Region {
 }
 
 impl Region {
+    /// No memory at all.
+    pub const EMPTY: Region = Region {
+        address: 0,
+        bytes: 0,
+    };
+
     /// All of `value`, but not what it points to.
     pub fn of<T: ?Sized>(value: &T) -> Region {
         Region {
@@ -36,7 +43,7 @@ impl Prefetch for Region {
         let end = self.address + self.bytes;
         for line in self.address / LINE_BYTES..end.div_ceil(LINE_BYTES) {
             let line = std::ptr::without_provenance(line * LINE_BYTES);
-            branches::prefetch_read_data::<u8, NEAREST>(line);
+            branches::prefetch_read_data::<u8, SECOND_LEVEL>(line);
         }
     }
 }

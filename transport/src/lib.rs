@@ -40,6 +40,7 @@ mod hello;
 mod holder;
 mod identity;
 mod inbox;
+mod key_regions;
 mod limits;
 mod link;
 mod link_history;

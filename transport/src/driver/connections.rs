@@ -18,6 +18,7 @@ use crate::cache::{Prefetch, Region};
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;
+use crate::key_regions::KeyRegions;
 
 pub struct Connection<S = Stage> {
     pub quic: quinn_proto::Connection,
@@ -30,6 +31,7 @@ pub struct Connection<S = Stage> {
     /// Only if its packets may grow beyond what its path carries.
     pub fragmentation: Option<Fragmentation>,
     redundancy: Redundancy,
+    keys: KeyRegions,
 }
 
 /// What the other side or the time has done to a connection.
@@ -68,11 +70,14 @@ impl<S> Connection<S> {
         buffer: &mut Vec<u8>,
         spare: &mut Vec<u8>,
     ) -> Option<Transmit> {
-        let Some(fragmentation) = &mut self.fragmentation else {
-            let packets_max = packets_of(usize::from(self.quic.current_mtu())).min(datagrams_max);
-            return self.quic.poll_transmit(now, packets_max, buffer);
-        };
-        fragmentation.transmit(&mut self.quic, (now, datagrams_max), buffer, spare)
+        self.keys.watch(|| {
+            let Some(fragmentation) = &mut self.fragmentation else {
+                let packets_max =
+                    packets_of(usize::from(self.quic.current_mtu())).min(datagrams_max);
+                return self.quic.poll_transmit(now, packets_max, buffer);
+            };
+            fragmentation.transmit(&mut self.quic, (now, datagrams_max), buffer, spare)
+        })
     }
 
     /// When something has to be done with it, even if nothing arrives.
@@ -188,7 +193,9 @@ impl<S: Prefetch> Connections<S> {
             Some(DatagramEvent::ConnectionEvent(ConnectionHandle(at), event)) => {
                 self.load(at);
                 let connection = self.get_mut(at).expect("QUIC knows this connection");
-                connection.quic.handle_event(event);
+                connection
+                    .keys
+                    .watch(|| connection.quic.handle_event(event));
                 Came::For(at)
             }
             Some(DatagramEvent::NewConnection(incoming)) => Came::Caller(Box::new(incoming)),
@@ -202,9 +209,11 @@ impl<S: Prefetch> Connections<S> {
         if std::mem::replace(&mut self.loaded, at) != at
             && let Some(connection) = self.get(at)
         {
-            // It tells where the rest is, so it is asked for first.
+            // These tell where the rest is, so they are asked for first.
+            Region::of(&connection.keys).prefetch();
             Region::of(&connection.stage).prefetch();
             Region::of(connection).prefetch();
+            connection.keys.prefetch();
             connection.stage.prefetch();
             Region::of(connection.quic.congestion_state()).prefetch();
         }
@@ -228,6 +237,7 @@ impl<S: Prefetch> Connections<S> {
             acknowledge_at: None,
             fragmentation: None,
             redundancy: Redundancy::default(),
+            keys: KeyRegions::of_new_connection(),
         }));
         self.note_event(at);
         self.get_mut(at).expect("just inserted")
