@@ -28,9 +28,8 @@ use crate::version::Role;
 const RESPONSES_MAX: usize = 64;
 /// A connection that finds so many others in its process is not expected to send much, and never sends fragments.
 const FRAGMENTING_MAX: usize = 32;
-/// The connections that are read in one turn. Their users then send again while they are still in the cache of the CPU, and the
-/// replica works on that while the next ones are read.
-pub const READ_IN_A_TURN_MAX: usize = 64;
+/// The connections that are read in one turn. Their users then send again while they are still in the cache of the CPU.
+pub const READ_IN_A_TURN_MAX: usize = 16;
 
 /// The connections, each with the socket that it uses.
 pub struct Lines {

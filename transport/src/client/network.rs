@@ -16,6 +16,9 @@ use crate::paths::Paths;
 
 /// Bytes received or sent in one turn. More would let the users of the clients wait.
 const TURN_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// While replies wait to be read, the requests of so many turns leave together. Fewer would make short slots, and more would leave the
+/// replica idle meanwhile.
+const GATHERED_TURNS: usize = 4;
 /// When to try again after a socket had no room. It usually has within this time.
 const BLOCKED_WAIT: Duration = Duration::from_millis(1);
 /// Between two spare connections that this process begins. They are not urgent, and replicas have better things to do when
@@ -42,6 +45,7 @@ impl ClientNetwork {
             orders: Arc::clone(&orders),
             taken: Waiting::default(),
             spare_at: now,
+            gathered_turns: 0,
         };
         tokio::spawn(turning.run());
         Ok(ClientNetwork { orders, family })
@@ -62,6 +66,8 @@ struct Turning {
     taken: Waiting,
     /// When the next spare connection may begin.
     spare_at: Instant,
+    /// The number of turns whose datagrams have not left yet.
+    gathered_turns: usize,
 }
 
 impl Turning {
@@ -77,7 +83,7 @@ impl Turning {
             if self.taken.is_over && self.lines.is_empty() {
                 return;
             }
-            if self.lines.is_busy() || self.sockets.is_unread() {
+            if self.gathered_turns > 0 || self.lines.is_busy() || self.sockets.is_unread() {
                 tokio::task::yield_now().await;
                 continue;
             }
@@ -97,24 +103,47 @@ impl Turning {
         }
     }
 
-    /// Takes in what has arrived and what was ordered, and sends what follows from it.
+    /// Sends what was ordered, and then takes in what has arrived. Orders mostly come from the users that the last turn has woken,
+    /// whose connections are still in the cache of the CPU.
     fn turn(&mut self) -> io::Result<()> {
-        let now = Instant::now();
+        let (now, mut bytes) = (Instant::now(), 0);
         self.lines.begin(now);
+        self.lines.packets_max = self.sockets.packets_max();
+        // What found no room the last time comes first.
+        if self.sockets.is_blocked() {
+            self.sockets.flush();
+        }
+        self.gathered_turns = match self.lines.has_unread() {
+            true => (self.gathered_turns + 1) % GATHERED_TURNS,
+            false => 0,
+        };
+        // Earlier reports must not end a call that begins now.
+        self.take_refusals();
+        self.take_orders(now, &mut bytes);
+        self.send(&mut bytes);
+        if !self.lines.has_unread() {
+            let take = |socket, received| self.lines.receive(socket, received);
+            self.sockets.receive(TURN_BYTES_MAX, take)?;
+        }
+        self.take_refusals();
+        self.lines.process();
+        self.send(&mut bytes);
+        Ok(())
+    }
+
+    fn take_refusals(&mut self) {
+        for address in self.sockets.take_refusals() {
+            self.lines.refused(address);
+        }
+    }
+
+    fn take_orders(&mut self, now: Instant, bytes: &mut usize) {
         if now >= self.spare_at
             && let Some(clients) = self.orders.siblings.next_without_spare()
         {
             clients.take_spare();
             self.spare_at = now + SPARE_EVERY;
         }
-        if !self.lines.has_unread() {
-            let take = |socket, received| self.lines.receive(socket, received);
-            self.sockets.receive(TURN_BYTES_MAX, take)?;
-        }
-        for address in self.sockets.take_refusals() {
-            self.lines.refused(address);
-        }
-        self.lines.packets_max = self.sockets.packets_max();
         self.orders.take(&mut self.taken);
         for call in self.taken.calls.drain(..) {
             let socket = self.sockets.of(&call.to, |socket| self.lines.uses(socket));
@@ -123,20 +152,21 @@ impl Turning {
         for call in self.taken.hang_ups.drain(..) {
             self.lines.hang_up(call);
         }
-        self.lines.process();
-        // What found no room the last time comes first.
-        self.sockets.flush();
-        let mut bytes = 0;
         let mut listed = std::mem::take(&mut self.taken.clients);
         for clients in listed.drain(..) {
             self.lines.attend(&clients);
             // Hundreds of connections don't fit into the cache of a CPU, so each is finished before the next one.
-            self.post(&mut bytes);
+            self.post(bytes);
         }
         self.taken.clients = listed;
-        self.post(&mut bytes);
-        self.sockets.flush();
-        Ok(())
+    }
+
+    /// Sends everything that is due, unless it waits for the next turns.
+    fn send(&mut self, bytes: &mut usize) {
+        self.post(bytes);
+        if self.gathered_turns == 0 {
+            self.sockets.flush();
+        }
     }
 
     /// Adds datagrams to those that leave together, as long as they have fewer than [`TURN_BYTES_MAX`] bytes.

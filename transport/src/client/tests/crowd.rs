@@ -9,7 +9,8 @@ use super::{REPLICA, World};
 use crate::client::lines::READ_IN_A_TURN_MAX;
 use crate::endpoint::CROWD_FROM;
 
-const CLIENTS: usize = 3 * READ_IN_A_TURN_MAX + 5;
+const CLIENTS: usize = CROWD_FROM + 69;
+const TURNS: usize = CLIENTS.div_ceil(READ_IN_A_TURN_MAX);
 const DELAY: Duration = Duration::from_micros(50);
 
 /// Every client has asked something, and all answers arrive with the next turn.
@@ -32,8 +33,8 @@ fn answered() -> (World, Vec<Receiver<ReplicaStatus>>) {
     (world, asking)
 }
 
-/// The number of clients that are still waiting after each of four turns.
-fn turns(world: &mut World, mut asking: Vec<Receiver<ReplicaStatus>>) -> [usize; 4] {
+/// The number of clients that are still waiting after each turn.
+fn turns(world: &mut World, mut asking: Vec<Receiver<ReplicaStatus>>) -> [usize; TURNS] {
     std::array::from_fn(|_| {
         world.turn_of_clients();
         asking.retain_mut(|answer| answer.try_recv().is_err());
@@ -47,8 +48,8 @@ fn turns(world: &mut World, mut asking: Vec<Receiver<ReplicaStatus>>) -> [usize;
 fn the_first_clients_have_their_answers_before_the_others_are_read() {
     let (mut world, asking) = answered();
     let waiting = turns(&mut world, asking);
-    let max = READ_IN_A_TURN_MAX;
-    assert_eq!(waiting, [2 * max + 5, max + 5, 5, 0]);
+    let unread = |turn: usize| CLIENTS.saturating_sub((turn + 1) * READ_IN_A_TURN_MAX);
+    assert_eq!(waiting, std::array::from_fn(unread));
 }
 
 /// The process was stopped for a second, so the timeouts of all connections have passed.
@@ -57,7 +58,7 @@ fn nothing_is_sent_again_whose_answer_only_waits_to_be_read() {
     let (mut world, asking) = answered();
     world.now += Duration::from_secs(1);
     let before = world.carried;
-    assert_eq!(turns(&mut world, asking)[3], 0);
+    assert_eq!(turns(&mut world, asking)[TURNS - 1], 0);
     let sent = world.carried - before;
     assert!(
         sent <= CLIENTS as u64,
