@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Instant;
 
 use bytes::Bytes;
 use quinn::Connection;
@@ -23,6 +24,7 @@ use crate::limits::Limits;
 use crate::outqueue::{OutQueue, Pushed};
 use crate::rate_limited_log::RateLimitedLog;
 use crate::reader::{FrameReadError, FrameReader};
+use crate::return_times::ReturnTimes;
 use crate::total::Total;
 
 pub struct Gateway {
@@ -43,6 +45,7 @@ struct State {
     /// The last announcement, which is also sent to new clients.
     announcement: Option<Bytes>,
     last_id: u64,
+    return_times: ReturnTimes,
     /// The total size of the QUIC windows given to clients, in each direction.
     granted_bytes: usize,
 }
@@ -147,10 +150,8 @@ impl Gateway {
         let owner = identity.name().map(Owner::named);
         let Some((id, queue)) = self.register(connection.clone(), identity) else {
             self.counters.gateway_over_limit_clients.add(1);
-            let reason = format!(
-                "this replica serves {} clients already, its limit (clients_max)",
-                self.limits.clients_max
-            );
+            let (now, clients_max) = (Instant::now(), self.clients_max());
+            let reason = self.lock().return_times.turn_away(now, clients_max);
             return CloseCode::ClientsMax.close(&connection, &reason);
         };
         self.counters.gateway_accepted.add(1);

@@ -58,6 +58,7 @@ mod rate_limited_log;
 mod raw;
 mod reader;
 mod renewal;
+mod return_times;
 mod seeded;
 mod settings_cache;
 mod socket;

@@ -385,7 +385,8 @@ async fn one_client_over_the_limit_is_turned_away_with_the_reason() {
     let begun = std::time::Instant::now();
     let error = Client::connect(config).await.err().expect("turned away");
     assert!(begun.elapsed() < deadline / 2, "{:?}", begun.elapsed());
-    assert!(error.to_string().contains("clients_max"), "{error}");
+    let remedy = "(clients_max): try again in ";
+    assert!(error.to_string().contains(remedy), "{error}");
     assert!(switches.over_limit.load(Ordering::Relaxed) >= 1);
     // The place becomes free again.
     first.close().await;

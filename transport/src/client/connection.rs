@@ -83,7 +83,7 @@ impl Dialler {
             };
             // Before the handshake, a replica can only refuse without giving a reason.
             let reason = match refused {
-                Refusal::Crowded if !reason.contains("clients_max") => {
+                Refusal::Crowded { .. } if !reason.contains("clients_max") => {
                     format!("{reason}: it serves as many clients as it may (clients_max)")
                 }
                 _ => reason,

@@ -72,10 +72,12 @@ impl Persistence {
 
     /// How long to wait after an attempt, or after a connection, that ended in this way.
     pub fn pause(&mut self, refused: Refusal) -> Duration {
-        self.backoff.next(match refused {
-            Refusal::None => backoff::DELAY_MAX,
-            Refusal::Crowded | Refusal::Lasting => backoff::CLIENT_REFUSED_DELAY_MAX,
-        })
+        let (delay_min, delay_max) = match refused {
+            Refusal::None => (Duration::ZERO, backoff::DELAY_MAX),
+            Refusal::Crowded { wait } => (wait, backoff::CLIENT_REFUSED_DELAY_MAX),
+            Refusal::Lasting => (Duration::ZERO, backoff::CLIENT_REFUSED_DELAY_MAX),
+        };
+        self.backoff.next(delay_max).max(delay_min)
     }
 
     /// How long to wait while nothing listens at the port. Hundreds of connections that all try for themselves would take
@@ -84,6 +86,29 @@ impl Persistence {
         match is_told {
             true => self.backoff.some_of(backoff::TOLD_DELAY_MAX),
             false => self.backoff.next(backoff::ABSENT_DELAY_MAX),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quinn::{ApplicationClose, ConnectionError};
+
+    use super::*;
+    use crate::client::replica::ReplicaState;
+    use crate::close::CloseCode;
+
+    #[test]
+    fn a_client_waits_as_long_as_a_full_replica_asks_but_its_user_does_not() {
+        for (ms, gives_up) in [(700, false), (9_000, true)] {
+            let refusal = Refusal::by(&ConnectionError::ApplicationClosed(ApplicationClose {
+                error_code: (CloseCode::ClientsMax as u32).into(),
+                reason: format!("full: try again in {ms} ms").into(),
+            }));
+            assert_eq!(Persistence::new(1).pause(refusal).as_millis(), ms);
+            let mut replica = ReplicaState::default();
+            replica.disconnected("full".to_owned(), refusal);
+            assert_eq!(replica.refuses(), gives_up);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! What the clients of a process know about one replica.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use synod_engine::ids::{Ballot, ReplicaId};
 use synod_engine::wire::client::{ReplicaStatus, ServerMessage};
@@ -11,6 +12,8 @@ use crate::driver::streams::OutStream;
 
 /// The number of consecutive refusals for lack of a place after which this is reported as an error.
 const CROWDED_LOOKS: u32 = 3;
+/// If a full replica asks for a longer wait, a client that is connecting fails at once.
+const SECOND_LOOK_WITHIN: Duration = Duration::from_secs(1);
 
 /// The connection to a replica.
 #[derive(Default)]
@@ -69,7 +72,8 @@ impl ReplicaState {
         self.is_wanted = false;
         self.lasting = refused == Refusal::Lasting;
         self.crowded = match refused {
-            Refusal::Crowded => self.crowded + 1,
+            Refusal::Crowded { wait } if wait > SECOND_LOOK_WITHIN => CROWDED_LOOKS,
+            Refusal::Crowded { .. } => self.crowded + 1,
             Refusal::None | Refusal::Lasting => 0,
         };
         self.status.clear();

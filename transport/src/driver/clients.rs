@@ -4,6 +4,7 @@ use bytes::Bytes;
 use synod_engine::ids::{ClientId, IdMap};
 
 use crate::limits::Limits;
+use crate::return_times::ReturnTimes;
 use crate::total::Total;
 
 #[derive(Default)]
@@ -19,6 +20,7 @@ pub struct Clients {
     pub queued: Total,
     /// The total size of incomplete requests.
     pub unfinished: Total,
+    pub return_times: ReturnTimes,
 }
 
 impl Clients {

@@ -163,10 +163,8 @@ impl Endpoint {
     ) -> Result<(), End> {
         let Some((id, granted_bytes)) = self.clients.add(at, &self.limits) else {
             self.counters.gateway_over_limit_clients.add(1);
-            let reason = format!(
-                "this replica serves {} clients already, its limit (clients_max)",
-                self.limits.clients_max
-            );
+            let times = &mut self.clients.return_times;
+            let reason = times.turn_away(self.now, self.limits.clients_max);
             // It was no failure, so there is nothing to report here.
             connection.stage = Stage::Closed;
             return Err(End::Closed(CloseCode::ClientsMax, reason));
