@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 
 use synod_engine::ids::{Ballot, Lsn, Slot};
 use synod_engine::message::Value;
+use synod_engine::paxos::cache::RECENT_BYTES_MAX;
 
 /// Values in memory, whatever their size: Synod's bound for the same purpose.
 const TAIL_SLOTS_MAX: usize = 65_536;
@@ -13,10 +14,9 @@ const TAIL_SLOTS_MAX: usize = 65_536;
 /// How many bytes of applied values stay in memory. Synod frees those that every peer has, which saves CPU time. A follower of the
 /// libraries doesn't know which these are, so it keeps as much as one of Synod's does while its peers keep up.
 pub fn tail_bytes_max(leads: bool, cache_bytes_max: usize) -> usize {
-    const FOLLOWER_BYTES_MAX: usize = 512 << 10;
     match leads {
         true => cache_bytes_max,
-        false => cache_bytes_max.min(FOLLOWER_BYTES_MAX),
+        false => cache_bytes_max.min(RECENT_BYTES_MAX),
     }
 }
 
