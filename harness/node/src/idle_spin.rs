@@ -21,7 +21,7 @@ const LOADED_BYTES_MIN: usize = 4 << 10;
 const LOADED_NS: u64 = 50_000_000;
 
 /// Decides whether a replica stays awake after a turn, and how long.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct IdleSpin {
     budget: Duration,
     busy_poll: bool,
@@ -84,7 +84,10 @@ impl Spinning {
     pub fn goes_on(&mut self) -> bool {
         let before = Instant::now();
         rustix::thread::sched_yield();
-        let after = Instant::now();
+        self.goes_on_after_yield(before, Instant::now())
+    }
+
+    fn goes_on_after_yield(&self, before: Instant, after: Instant) -> bool {
         after < self.until && (self.busy_poll || after - before < UNCONTENDED_MAX)
     }
 }
@@ -129,6 +132,18 @@ mod tests {
         assert!(spin.start(Time(5), Time(6)).is_some());
         assert!(spin.start(Time(6), Time(6)).is_none());
         assert!(spin.start(Time(6), Time(0)).is_none());
+    }
+
+    #[test]
+    fn only_busy_polling_goes_on_after_somebody_else_had_the_core() {
+        for busy_poll in [false, true] {
+            let mut spin = IdleSpin::new(Duration::from_millis(1), busy_poll);
+            spin.note(Time(0), &[]);
+            let before = Instant::now();
+            let spinning = spin.start(Time(0), NEVER).unwrap();
+            let goes_on = spinning.goes_on_after_yield(before, before + UNCONTENDED_MAX);
+            assert_eq!(goes_on, busy_poll);
+        }
     }
 
     #[test]

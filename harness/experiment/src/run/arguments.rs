@@ -112,7 +112,8 @@ pub struct RunArguments {
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
-    /// Let replicas poll instead of sleeping while commands keep coming: lower latency, for up to a whole core each
+    /// Let replicas poll instead of sleeping while commands keep coming. Each takes up to a whole core, so this lowers latency only
+    /// where cores are to spare
     #[arg(long)]
     pub busy_poll: bool,
     /// Let so many microseconds pass between slots that are not full: fewer syncs and less CPU time in an open loop, while commands

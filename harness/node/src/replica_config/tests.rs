@@ -142,3 +142,15 @@ fn each_mistake_is_named_with_its_place() {
         assert!(!error.contains('\n'));
     }
 }
+
+#[test]
+fn busy_polling_brings_a_longer_spin_unless_one_is_given() {
+    for (keys, us, busy_poll) in [
+        ("", 200, false),
+        ("busy_poll = true", 1_000, true),
+        ("busy_poll = true\nidle_spin_us = 50", 50, true),
+    ] {
+        let spin = read(&format!("{keys}{GOOD}")).unwrap().idle_spin();
+        assert_eq!(spin, IdleSpin::new(Duration::from_micros(us), busy_poll));
+    }
+}
