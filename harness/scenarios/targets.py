@@ -266,7 +266,7 @@ def many_clients(runs, flags=own_connections):
     counters = synod[0]["replica_counters"]
     packets = sum(counters[f"udp_{way}_packets"] - counters[f"link_{way}_packets"] for way in ("sent", "received"))
     return {
-        "256 x 1: packets per command": at_most(2.3, packets / synod[0]["acknowledged_total"]),
+        "256 x 1: packets per command": at_most(2.3, packets / synod[0]["acknowledged"]),
         "256 x 1: commands/s": at_least(60_000, median(synod, throughput)),
         "256 x 1: commands/s / etcd": at_least(8, median(synod, throughput) / median(etcd, throughput)),
         "256 x 1: replica CPU per command, us": at_most(15, median(synod, cpu)),
