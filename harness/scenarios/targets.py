@@ -373,18 +373,18 @@ def returns(runs):
     """The time until throughput and p99 are back at 90 %. A run in which they never were counts with its whole length."""
 
     def seconds(clients, fault, away):
-        (results,) = runs.several([*own_connections(clients, 8192), "--fault", fault], seconds=10, warmup=1)
+        (results,) = runs.several([*own_connections(clients, 8192), "--fault", fault], seconds=13, warmup=1)
         return median(results, lambda result: result["faults"][0].get("recovered_after_ms", 10_000)) / 1000 - away
 
     figures = {
-        "kill leader, 256 clients, s": at_most(0.5, seconds(256, "kill leader at 2s for 7500ms", 0)),
+        "kill leader, 256 clients, s": at_most(0.5, seconds(256, "kill leader at 5s for 7500ms", 0)),
         # It then catches up on the same cores and the same disk.
-        "the same, if it returns after 1 s": at_most(0.5, seconds(256, "kill leader at 2s", 0)),
-        "kill all, 256 clients, s": at_most(1.5, seconds(256, "kill all at 2s for 1s", 1)),
-        "kill all, 1,000 clients, s": at_most(3, seconds(1000, "kill all at 2s for 1s", 1)),
+        "the same, if it returns after 1 s": at_most(0.5, seconds(256, "kill leader at 5s", 0)),
+        "kill all, 256 clients, s": at_most(1.5, seconds(256, "kill all at 5s for 1s", 1)),
+        "kill all, 1,000 clients, s": at_most(3, seconds(1000, "kill all at 5s for 1s", 1)),
     }
     runs.prefix = ["taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
-    figures["kill all, 256 clients, one core, s"] = at_most(3, seconds(256, "kill all at 2s for 1s", 1))
+    figures["kill all, 256 clients, one core, s"] = at_most(3, seconds(256, "kill all at 5s for 1s", 1))
     return figures
 
 
