@@ -22,9 +22,8 @@ pub struct GroupWrite<F> {
     pub ticket: u64,
     pub file: F,
     pub offset: u64,
+    /// Its current part is written.
     pub buffer: AlignedBuffer,
-    /// The number of bytes to write, in whole pages.
-    pub bytes: usize,
 }
 
 /// A completed write. If it succeeded, the group is durable.

@@ -1,5 +1,7 @@
 //! Page-aligned memory for direct IO, without unsafe code.
 
+use std::ops::Range;
+
 use memmap2::{Advice, MmapMut};
 
 /// The alignment that direct IO requires for memory, file offset and length.
@@ -15,6 +17,8 @@ pub struct AlignedBuffer {
     start: usize,
     len: usize,
     index: u16,
+    /// What the latest write uses.
+    part: Range<usize>,
 }
 
 enum Storage {
@@ -30,6 +34,7 @@ impl AlignedBuffer {
             storage: Storage::Heap(storage),
             len,
             index: 0,
+            part: 0..0,
         }
     }
 
@@ -45,11 +50,29 @@ impl AlignedBuffer {
             start,
             len,
             index,
+            part: 0..0,
         })
     }
 
     pub fn index(&self) -> u16 {
         self.index
+    }
+
+    /// Room for a write of `bytes` bytes, in whole pages. It follows that of the last write if it fits there.
+    ///
+    /// A virtual disk reads a write on another core, and memory that is still in that core's cache is slow to change. So memory
+    /// is used again as late as possible (docs/decisions/51-memory-that-the-disk-has-read.md).
+    pub fn next_part(&mut self, bytes: usize) -> &mut [u8] {
+        assert!(bytes.is_multiple_of(PAGE_BYTES), "a write of {bytes} bytes");
+        let fits = self.part.end + bytes <= self.len;
+        let start = if fits { self.part.end } else { 0 };
+        self.part = start..start + bytes;
+        &mut self.as_mut_slice()[start..start + bytes]
+    }
+
+    /// What [`AlignedBuffer::next_part`] has returned last.
+    pub fn part(&self) -> &[u8] {
+        &self.as_ref()[self.part.clone()]
     }
 
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
@@ -80,6 +103,24 @@ fn to_boundary(memory: &[u8], alignment: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parts_follow_each_other_until_one_does_not_fit() {
+        let mut buffer = AlignedBuffer::new(4 * PAGE_BYTES);
+        for (mark, pages, expected) in [
+            (1, 1, [1, 0, 0, 0]),
+            (2, 3, [1, 2, 2, 2]),
+            (3, 2, [3, 3, 2, 2]),
+            (4, 3, [4, 4, 4, 2]),
+        ] {
+            buffer.next_part(pages * PAGE_BYTES).fill(mark);
+            assert_eq!(buffer.part(), vec![mark; pages * PAGE_BYTES]);
+            assert_eq!(
+                [0, 1, 2, 3].map(|page| buffer.as_ref()[page * PAGE_BYTES]),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn a_buffer_for_a_ring_begins_a_huge_page_and_asks_for_one() {

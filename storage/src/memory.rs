@@ -88,7 +88,9 @@ impl MemoryBackend {
 
     /// The size of the `i`-th write under way.
     pub fn bytes_under_way(&self, i: usize) -> usize {
-        self.under_way.get(i).map_or(0, |write| write.bytes)
+        self.under_way
+            .get(i)
+            .map_or(0, |write| write.buffer.part().len())
     }
 
     /// Completes the `i`-th write under way: its sectors become durable, unless the disk injects a fault. A write that
@@ -131,7 +133,7 @@ impl Backend for MemoryBackend {
     }
 
     fn start_write(&mut self, write: GroupWrite<MemoryFile>) {
-        let bytes = &write.buffer.as_ref()[..write.bytes];
+        let bytes = write.buffer.part();
         self.disk
             .start_group(&write.file, write.ticket, write.offset, bytes);
         self.under_way.push_back(write);

@@ -171,7 +171,7 @@ impl<B: Backend> WalCore<B> {
         let active = active.expect("a group without a segment");
         let (carried, offset) = (&mut self.carried, active.position);
         let (sequence, identity) = (active.sequence, active.identity);
-        let memory = &mut buffer.as_mut_slice()[..header.bytes];
+        let memory = buffer.next_part(header.bytes);
         let records = self.pending.iter().take(count);
         group::build(memory, &header, identity, offset, records, |item, place| {
             carried.absorb(item);
@@ -198,7 +198,6 @@ impl<B: Backend> WalCore<B> {
             file: active.file.clone(),
             offset,
             buffer,
-            bytes: header.bytes,
         };
         self.note_started(&header, runs, sequence, offset);
         self.backend.start_write(write);

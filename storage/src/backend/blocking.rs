@@ -144,7 +144,7 @@ impl<D: Disk> Batches<D> {
         D::File: SameFile,
     {
         for (i, write) in batch.iter().enumerate() {
-            let bytes = &write.buffer.as_ref()[..write.bytes];
+            let bytes = write.buffer.part();
             self.disk.write_at(&write.file, write.offset, bytes)?;
             let next = batch.get(i + 1);
             if next.is_none_or(|next| !next.file.is_same(&write.file)) {
@@ -205,13 +205,12 @@ mod tests {
         };
         let group = |ticket: u64| {
             let mut buffer = AlignedBuffer::new(4096);
-            buffer.as_mut_slice().fill(ticket as u8);
+            buffer.next_part(4096).fill(ticket as u8);
             GroupWrite {
                 ticket,
                 file,
                 offset: ticket * 4096,
                 buffer,
-                bytes: 4096,
             }
         };
         disk.inject(faults);

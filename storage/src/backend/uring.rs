@@ -10,6 +10,7 @@
 //!   queued again after its completion has been received.
 #![allow(unsafe_code)]
 
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
@@ -27,7 +28,8 @@ use crate::signal::Signal;
 
 pub struct UringWriter {
     ring: IoUring,
-    buffers: Vec<AlignedBuffer>,
+    /// The free ones. They take turns, for the reason given at [`AlignedBuffer::next_part`].
+    buffers: VecDeque<AlignedBuffer>,
     registered: bool,
     flags: i32,
     /// Indexed by buffer number, which is also the user data of a completion.
@@ -108,7 +110,9 @@ impl UringWriter {
 
     /// No buffer may be in use.
     fn register_buffers(&mut self) {
-        self.buffers.sort_by_key(AlignedBuffer::index);
+        self.buffers
+            .make_contiguous()
+            .sort_by_key(AlignedBuffer::index);
         let memories = self.buffers.iter_mut().map(AlignedBuffer::as_mut_slice);
         let vectors: Vec<libc::iovec> = memories
             .map(|memory| libc::iovec {
@@ -156,7 +160,7 @@ impl UringWriter {
 
 impl UringWriter {
     pub fn take_buffer(&mut self) -> Option<AlignedBuffer> {
-        self.buffers.pop()
+        self.buffers.pop_front()
     }
 
     pub fn start_write(&mut self, write: GroupWrite<Arc<File>>) {
@@ -177,7 +181,7 @@ impl UringWriter {
     fn push(&mut self, index: u16) {
         let place = self.under_way[usize::from(index)].as_ref();
         let InFlightWrite { write, durable, .. } = place.expect("what is pushed is under way");
-        let memory = &write.buffer.as_ref()[*durable..write.bytes];
+        let memory = &write.buffer.part()[*durable..];
         let (address, bytes) = (memory.as_ptr(), memory.len() as u32);
         let fd = types::Fd(write.file.as_raw_fd());
         let offset = write.offset + *durable as u64;
@@ -256,7 +260,7 @@ impl UringWriter {
                 let place = self.under_way[usize::from(index)].take();
                 let InFlightWrite { write, .. } = place.expect("it was judged");
                 let ticket = write.ticket;
-                self.buffers.push(write.buffer);
+                self.buffers.push_back(write.buffer);
                 return Some(FinishedWrite { ticket, outcome });
             }
         }
@@ -293,7 +297,7 @@ impl UringWriter {
         let place = self.under_way[usize::from(index)].as_mut();
         let place = place.expect("a completion of no write");
         let since = *place.troubled_since.get_or_insert_with(Instant::now);
-        match Completion::of(result, place.write.bytes - place.durable) {
+        match Completion::of(result, place.write.buffer.part().len() - place.durable) {
             Completion::Whole => {
                 self.retries.note_room(&mut place.waits_for_room);
                 Some(Ok(()))

@@ -32,7 +32,7 @@ struct Bench {
 fn bench() -> Bench {
     let directory = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
     let signal = Signal::new().unwrap();
-    let writer = UringWriter::new(&signal, BYTES, 2, true).expect("the kernel allows io_uring");
+    let writer = UringWriter::new(&signal, 2 * BYTES, 2, true).expect("the kernel allows io_uring");
     let mut options = OpenOptions::new();
     let options = options.read(true).write(true).create_new(true);
     let file = Arc::new(options.open(directory.path().join("segment")).unwrap());
@@ -48,13 +48,12 @@ impl Bench {
     /// Starts a write whose pages can be told apart.
     fn start(&mut self, ticket: u64) {
         let mut buffer = self.writer.take_buffer().unwrap();
-        buffer.as_mut_slice().copy_from_slice(&content(ticket));
+        buffer.next_part(BYTES).copy_from_slice(&content(ticket));
         self.writer.start_write(GroupWrite {
             ticket,
             file: self.file.clone(),
             offset: ticket * BYTES as u64,
             buffer,
-            bytes: BYTES,
         });
     }
 
@@ -239,4 +238,15 @@ fn every_write_of_a_bound_thread_is_signalled() {
         }
     }
     (0..2).for_each(|ticket| bench.check(ticket));
+}
+
+#[test]
+fn a_write_takes_the_buffer_that_has_been_free_for_longest() {
+    let mut bench = bench();
+    for ticket in 0..6 {
+        bench.start(ticket);
+        assert!(bench.writer.under_way[ticket as usize % 2].is_some());
+        bench.next().outcome.unwrap();
+        bench.check(ticket);
+    }
 }
