@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use quinn_proto::Incoming;
 
+use super::churn::SOURCES_MAX;
 use crate::endpoint::WAITING_MAX;
 use crate::handshake::PATIENT_HANDSHAKE_MS;
 use crate::handshake_limiter::{Verdict, network};
@@ -15,6 +16,13 @@ use crate::handshake_limiter::{Verdict, network};
 const WAIT_MAX: Duration = Duration::from_millis(PATIENT_HANDSHAKE_MS);
 /// The number of networks without a place after which the search ends.
 const CROWDED_MAX: usize = 8;
+const _: () = assert!(SOURCES_MAX < CROWDED_MAX);
+/// The queue is flooded while it has so many callers that came within this time. A script that calls again and again has one at a time,
+/// and a crowd that calls once and waits no longer counts long before it gives up.
+const FLOOD_CALLERS: usize = 16;
+const FLOOD_WITHIN: Duration = Duration::from_millis(PATIENT_HANDSHAKE_MS / 2);
+/// No caller gives up within this time.
+const RECENT: Duration = Duration::from_millis(400);
 
 #[derive(Default)]
 pub struct CallerQueue {
@@ -27,6 +35,12 @@ pub struct CallerQueue {
 impl CallerQueue {
     pub fn is_empty(&self) -> bool {
         self.callers.is_empty()
+    }
+
+    /// Whether many callers have joined it lately.
+    pub fn is_flooded(&self, now: Instant) -> bool {
+        let caller = self.callers.iter().nth_back(FLOOD_CALLERS - 1);
+        caller.is_some_and(|(since, _)| now < *since + FLOOD_WITHIN)
     }
 
     /// Adds a caller, or returns it if there is no room. A single network may have half of it.
@@ -74,6 +88,23 @@ impl CallerQueue {
             }
         }
         None
+    }
+
+    /// The first of the recent callers, or else the last one, unless `decide` ignores it. When few are let in, those at the front are
+    /// about to give up.
+    pub fn next_recent(
+        &mut self,
+        now: Instant,
+        decide: impl FnOnce(&Incoming) -> Verdict,
+    ) -> Option<(Incoming, Verdict)> {
+        let older = self
+            .callers
+            .partition_point(|(since, _)| *since + RECENT <= now);
+        let at = older.min(self.callers.len().checked_sub(1)?);
+        match decide(&self.callers[at].1) {
+            Verdict::Ignore => None,
+            verdict => Some((self.callers.remove(at)?.1, verdict)),
+        }
     }
 
     /// All who wait, in order to send them away.

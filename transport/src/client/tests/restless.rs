@@ -62,11 +62,31 @@ fn clients_that_keep_coming_get_a_part_of_the_time_and_only_as_long_as_they_do()
         world.counters.handshakes_begun.get() - before
     };
     handshakes_in(second / 4, true);
-    let spread = handshakes_in(second, true);
-    assert!((80..=101).contains(&spread), "{spread} in a second");
-    handshakes_in(3 * second, false);
+    let spread = [second; 12].map(|time| handshakes_in(time, true));
+    let is_few = |handshakes| (8..=30).contains(&handshakes);
+    assert!(spread.into_iter().all(is_few), "{spread:?} in a second");
+    handshakes_in(6 * second, false);
     let at_once = handshakes_in(second / 10, true);
     assert!(at_once > 30, "{at_once} in a tenth of a second");
+}
+
+/// They share an address, so they are held back together, but only while many of them keep calling.
+#[test]
+fn a_client_that_keeps_coming_does_not_lock_out_a_crowd_on_its_host() {
+    const CLIENTS: usize = 100;
+    let mut world = World::new(CLIENTS, Duration::from_micros(50));
+    let until = world.until_connected(CLIENTS) + Duration::from_secs(2);
+    world.run_until(|world| {
+        world.clients.call_again(0);
+        world.now >= until
+    });
+    (0..CLIENTS).for_each(|at| world.clients.call_again(at));
+    world.run_until(|world| {
+        world.clients.call_again(0);
+        world.clients.connected() >= CLIENTS - 1
+    });
+    let took = world.now - until;
+    assert!(took < Duration::from_secs(8), "{took:?}");
 }
 
 /// A connection that came late, so that the client has called again, may still be there for a moment.

@@ -46,6 +46,10 @@ impl Endpoint {
         self.limiter.is_peer_address(caller.remote_address())
     }
 
+    fn is_of_source(&self, caller: &Incoming) -> bool {
+        self.churn.is_source(caller.remote_address(), self.now) && !self.is_peer(caller)
+    }
+
     /// The number of peers that wait before all other callers.
     fn peers_ahead(&self) -> usize {
         let callers = self.callers.iter();
@@ -67,7 +71,8 @@ impl Endpoint {
             let Some(incoming) = self.callers.remove(first) else {
                 break;
             };
-            let is_held = self.churn.holds_until(self.now).is_some();
+            let is_held = self.churn.holds_until(self.now).is_some()
+                || self.waiting.is_flooded(self.now) && self.is_of_source(&incoming);
             let verdict = match incoming.remote_address_validated() {
                 _ if self.is_peer(&incoming) => self.decide(&incoming),
                 true if is_held || !self.waiting.is_empty() => Verdict::Ignore,
@@ -96,7 +101,20 @@ impl Endpoint {
             return;
         }
         let mut waiting = std::mem::take(&mut self.waiting);
-        let next = waiting.next(|caller| self.decide(caller));
+        let (is_flooded, mut has_sources) = (waiting.is_flooded(self.now), false);
+        let mut next = waiting.next(|caller| {
+            if is_flooded && self.is_of_source(caller) {
+                has_sources = true;
+                return Verdict::Ignore;
+            }
+            self.decide(caller)
+        });
+        if next.is_none() && has_sources {
+            waiting.may_enter = true;
+            if self.churn.take_turn_of_sources(self.now) {
+                next = waiting.next_recent(self.now, |caller| self.decide(caller));
+            }
+        }
         self.waiting = waiting;
         if let Some((incoming, verdict)) = next {
             self.answer(incoming, verdict);

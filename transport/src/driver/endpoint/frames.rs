@@ -122,7 +122,7 @@ impl Endpoint {
             | End::Withdrawn
             | End::Unanswered => {}
         }
-        self.churn.note_left(client.since, self.now);
+        self.churn.note_left(address, client.since, self.now);
         self.clients.remove(client.id, client.granted_bytes);
         self.arrivals.push_client_gone(client.id);
     }
