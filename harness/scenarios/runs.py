@@ -73,6 +73,10 @@ class Runs:
         return results
 
 
+def own_connections(clients, outstanding):
+    return ["--clients", clients, "--connections", clients, "--outstanding", outstanding]
+
+
 def median(results, figure):
     return statistics.median(figure(result) for result in results)
 

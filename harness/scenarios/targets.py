@@ -22,15 +22,15 @@ import statistics
 import sys
 
 sys.dont_write_bytecode = True
+from bad_clients import bad_clients, bad_clients_apart, bad_clients_at_peak
 from bound import bound
-from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, summary, tail, throughput
+from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, summary, tail, throughput
 from tails import beginning, lingering, peak, steady
 
 TLS = ("raft-rs", "tls")
 ETCD = ("etcd", None)
 # The key-value store, whose values have 100 bytes.
 STORE = ["--state-machine", "kv", "--payload", 100]
-MISBEHAVIOURS = ("slow-clients", "connect-storm", "flood")
 
 
 def against_rafts(network, payload, least):
@@ -249,10 +249,6 @@ def polling(runs):
     return figures
 
 
-def own_connections(clients, outstanding):
-    return ["--clients", clients, "--connections", clients, "--outstanding", outstanding]
-
-
 def shared_connections(clients, outstanding):
     return ["--clients", clients, "--outstanding", outstanding]
 
@@ -321,39 +317,6 @@ def greedy(runs):
     return {"p99 of the others / alone": at_most(1.5, median(tails[4096], p99) / median(tails[0], p99))}
 
 
-def bad_clients(runs):
-    """What others do to the leader all the time, while 256 clients send 500 commands a second. With more, a virtual machine may stand
-    still by itself (docs/measure.md), which would hide what they do. The bad clients need the same cores, so as a control they also
-    do it to the replica of another cluster."""
-    load, times = ["--clients", 256, "--rate", 500], {"seconds": 5, "warmup": 1}
-    found = {action: ([], []) for action in MISBEHAVIOURS}
-    undisturbed = []
-    for _ in range(runs.arguments.repeat):
-        undisturbed.append(runs.run(load, **times))
-        for action, (here, elsewhere) in found.items():
-            here.append(runs.run([*load, "--fault", f"{action} leader at 100ms for 4800ms"], **times))
-            with runs.beside(["--replicas", 1, "--rate", 10, "--warmup", 0, "--fault", f"{action} leader at 100ms for 9800ms"], 10):
-                elsewhere.append(runs.run(load, **times))
-    calm = median(undisturbed, p99)
-    figures = {"undisturbed p99, ms": {"value": round(calm / 1000, 3)}}
-    for action, (here, elsewhere) in found.items():
-        figures[f"{action}: p99 / undisturbed"] = at_most(1.5, median(here, p99) / calm)
-        figures[f"{action}: if it is aimed elsewhere"] = {"value": round(median(elsewhere, p99) / calm, 3)}
-    return figures
-
-
-def bad_clients_at_peak(runs):
-    """The same beside 256 clients with connections of their own that send as fast as they are answered."""
-    found = {action: [] for action in (None, *MISBEHAVIOURS)}
-    for _ in range(runs.arguments.repeat):
-        for action, results in found.items():
-            fault = ["--fault", f"{action} leader at 100ms for 2800ms"] if action else []
-            results.append(runs.run([*own_connections(256, 256), *fault], seconds=3, warmup=1))
-    calm = median(found.pop(None), p99)
-    ratios = {f"{action}: p99 / undisturbed": at_most(1.5, median(results, p99) / calm) for action, results in found.items()}
-    return {"undisturbed p99, ms": {"value": round(calm / 1000, 3)}, **ratios}
-
-
 def held(runs):
     """Ten thousand connections for ten minutes, in which replicas are killed. While they return, the rate is not held."""
     before = len(runs.failures)
@@ -420,6 +383,7 @@ ROWS = [
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
     ("bad-clients", "loopback, clients that misbehave", 5, bad_clients),
     ("bad-at-peak", "loopback, clients that misbehave, at full load", 2, bad_clients_at_peak),
+    ("bad-apart", "loopback, clients that misbehave on another core", 6, bad_clients_apart),
     ("held", "loopback, 10,000 connections for ten minutes", 11, held),
     ("returns", "loopback, hundreds of clients come back at once", 6, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
