@@ -59,12 +59,16 @@ fn a_new_leader_crashes_while_it_takes_over() {
         crashing: ReplicaSet(0b0100),
         ..CRASH
     };
-    explore(&scope, 950_000);
+    explore(&scope, 2_500_000);
 }
 
 #[test]
 fn an_acceptor_crashes_while_the_leader_changes() {
-    explore(&ACCEPTOR_CRASHES, 1_700_000);
+    let states = explore(&ACCEPTOR_CRASHES, 6_000_000).states;
+    assert!(
+        states < 8_000_000,
+        "{states} states take too long; if a new field makes no difference, leave it out in model/fingerprint.rs"
+    );
 }
 
 #[test]
@@ -75,7 +79,7 @@ fn followers_fetch_what_they_miss_from_the_wal() {
         evicts: true,
         ..HANDOVER
     };
-    explore(&scope, 400_000);
+    explore(&scope, 600_000);
 }
 
 #[test]
@@ -87,7 +91,7 @@ fn two_proposers_stand_in_an_empty_cluster() {
         requests: 0,
         ..HANDOVER
     };
-    explore(&scope, 550_000);
+    explore(&scope, 780_000);
 }
 
 #[test]
@@ -97,7 +101,7 @@ fn the_same_scope_is_explored_the_same_way_twice() {
         requests: 0,
         ..CRASH
     };
-    let (one, two) = (explore(&scope, 25_000), explore(&scope, 25_000));
+    let (one, two) = (explore(&scope, 80_000), explore(&scope, 80_000));
     assert_eq!(
         (one.states, one.transitions, one.depth),
         (two.states, two.transitions, two.depth)

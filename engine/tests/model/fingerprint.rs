@@ -7,6 +7,8 @@
 //! - the election, but for what was heard from peers while something has to be fetched: a replica stands by
 //!   [`Event::Stand`] only, which makes all the rest anew;
 //! - the commit latency (the window is the minimum of two slots with all of them being zero);
+//! - the bytes of log until the next snapshot, and whether peers keep up, which decides between two sizes of the cache: a history
+//!   has a few hundred bytes, far below any of these;
 //! - record numbers, but for their distance from what is durable;
 //! - the highest round seen, in a replica that never stands;
 //! - the order of durable records, where the production replay makes the same of them.
@@ -182,7 +184,7 @@ impl Cut {
 
     /// Whether the field that `rest` begins with makes no difference, or only a part of it does.
     fn skips(&self, rest: &str) -> bool {
-        const ALWAYS: [&str; 10] = [
+        const ALWAYS: [&str; 14] = [
             "config: ",
             "counters: ",
             "election: ",
@@ -193,6 +195,10 @@ impl Cut {
             "latency: ",
             "unacknowledged: ",
             "unacknowledged_bytes: ",
+            "appended_bytes: ",
+            "due_at_bytes: ",
+            "keeps_up: ",
+            "own: ",
         ];
         let any = |names: &[&str]| names.iter().any(|name| rest.starts_with(name));
         any(&ALWAYS)
