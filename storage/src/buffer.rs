@@ -60,7 +60,7 @@ impl AlignedBuffer {
 
     /// Room for a write of `bytes` bytes, in whole pages. It follows that of the last write if it fits there.
     ///
-    /// A virtual disk reads a write on another core, and memory that is still in that core's cache is slow to change. So memory
+    /// Memory that a virtual disk has just read is slow to change, presumably because it is in another core's cache. So memory
     /// is used again as late as possible (docs/decisions/51-memory-that-the-disk-has-read.md).
     pub fn next_part(&mut self, bytes: usize) -> &mut [u8] {
         assert!(bytes.is_multiple_of(PAGE_BYTES), "a write of {bytes} bytes");

@@ -20,6 +20,8 @@ use crate::retries::{TRANSIENT_PAUSE, is_full, is_out_of_handles, is_transient};
 pub enum OpenMode {
     /// Reading.
     Read,
+    /// Reading whole pages of a segment into aligned memory.
+    ReadSegment,
     /// Creating a small file, which must not exist.
     Create,
     /// Writing whole pages to a segment.
@@ -99,6 +101,12 @@ impl RealDisk {
         }
     }
 
+    /// A directory that is only read. Its segments bypass the page cache if the file system allows it.
+    pub(crate) fn for_reading(directory: &Path) -> RealDisk {
+        let disk = RealDisk::new(directory, true, false);
+        disk.like(disk.read_direct().is_ok(), false)
+    }
+
     /// The same directory, including its lock.
     pub(crate) fn locked(self, lock: DirectoryLock) -> RealDisk {
         RealDisk {
@@ -146,7 +154,7 @@ impl RealDisk {
             return Ok(());
         };
         let mut page = AlignedBuffer::new(PAGE_BYTES);
-        let file = self.open(name, OpenMode::Segment)?;
+        let file = self.open(name, OpenMode::ReadSegment)?;
         self.read_at(&file, 0, page.as_mut_slice())
     }
 }
@@ -176,13 +184,13 @@ impl Disk for RealDisk {
     fn open(&self, name: &str, mode: OpenMode) -> io::Result<Arc<File>> {
         let mut options = OpenOptions::new();
         match mode {
-            OpenMode::Read => options.read(true),
+            OpenMode::Read | OpenMode::ReadSegment => options.read(true),
             OpenMode::Create | OpenMode::CreateSegment => {
                 options.read(true).write(true).create_new(true)
             }
             OpenMode::Segment => options.read(true).write(true),
         };
-        if self.direct && matches!(mode, OpenMode::Segment | OpenMode::CreateSegment) {
+        if self.direct && !matches!(mode, OpenMode::Read | OpenMode::Create) {
             options.custom_flags(rustix::fs::OFlags::DIRECT.bits() as i32);
         }
         patiently(|| options.open(self.path(name))).map(Arc::new)

@@ -65,7 +65,7 @@ pub fn scan_directory(
     } else {
         DirectoryLock::share(directory)?
     };
-    scan_disk(&RealDisk::new(directory, false, false), visit)
+    scan_disk(&RealDisk::for_reading(directory), visit)
 }
 
 /// The snapshots of a directory that is not in use, oldest first and ready to be read, and a message for each file

@@ -1,6 +1,7 @@
 //! Real files, both backends.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use crate::common::{
@@ -142,6 +143,42 @@ fn a_thread_writes_where_io_uring_is_refused() {
     config.backend = BackendChoice::Uring;
     let error = open(config, &mut |_| {}).err().unwrap();
     assert!(matches!(error, OpenError::Uring(_)), "{error}");
+}
+
+/// A replay reads a megabyte at a time, and groups lie across the ends of these reads.
+#[test]
+fn a_segment_of_many_reads_is_replayed_and_its_damage_is_found() {
+    on_both_backends(|mut config| {
+        config.segment_bytes = 8 << 20;
+        init(&config).unwrap();
+        let (mut wal, ..) = reopen(&config);
+        let mut history = History::default();
+        for slot in 1..=24 {
+            let bytes = [300_000, 10, 1 << 20, 70_000][slot as usize % 4];
+            history.append(&mut wal, accepted(slot, bytes));
+            wal.submit();
+            settle(&mut wal, history.last());
+        }
+        drop(wal);
+        assert!(reopen(&config).2 == history.records);
+        let mut places = Vec::new();
+        let mut note = |replayed| match replayed {
+            Replayed::Record(at, _) => places.push(at),
+            Replayed::Hole(hole) => panic!("{hole:?}"),
+        };
+        scan(&config.directory, &mut note).unwrap();
+        // One byte is changed, and one sector is lost.
+        for (record, damage) in [(13, &[0xa5][..]), (7, &[0; 512][..])] {
+            let at = &places[record];
+            let file = std::fs::File::options().write(true).open(&at.file);
+            let end = (at.offset + 8192).next_multiple_of(512);
+            let offset = end - damage.len() as u64;
+            file.unwrap().write_all_at(damage, offset).unwrap();
+            history.records.remove(record);
+        }
+        let (_, report, records) = reopen(&config);
+        assert!(records == history.records, "{report:?}");
+    });
 }
 
 #[test]

@@ -306,7 +306,7 @@ fn forge(disk: &MemoryDisk, number: u64, group: usize, first: Lsn, preceding_end
 
 #[test]
 fn a_header_of_impossible_places_makes_its_segment_unreadable() {
-    for (first, preceding_end) in [(Lsn(0), END), (Lsn(8), END + 4096)] {
+    for (first, preceding_end) in [(Lsn(0), END), (Lsn(8), END + 4096), (Lsn(8), END - 4095)] {
         let (disk, ..) = written(16);
         forge(&disk, 2, 1, first, preceding_end);
         assert_eq!(holes(&disk), [(2, 4096, 8, 14)]);

@@ -109,10 +109,12 @@ impl<D: Disk> Recovery<'_, D> {
             }
         };
         let rest = segment_bytes - GROUPS_AT;
-        let sector = &self.image.bytes[PAGE..PAGE + SECTOR];
+        let sector = &self.image[GROUPS_AT..GROUPS_AT + SECTOR as u64];
         let first_group = group::read_header(sector, header.identity, GROUPS_AT, rest);
         if let Ok(group) = &first_group
-            && (group.preceding_end > segment_bytes || group.first.0 == 0)
+            && (group.preceding_end > segment_bytes
+                || !group.preceding_end.is_multiple_of(PAGE as u64)
+                || group.first.0 == 0)
         {
             let why = "its first group tells of impossible places".to_string();
             return Ok(SegmentFile::Unreadable {
@@ -132,7 +134,7 @@ impl<D: Disk> Recovery<'_, D> {
         sequence: Sequence,
     ) -> Result<Result<SegmentHeader, &'static str>, OpenError> {
         let path = self.disk.path(&sequence.segment_name());
-        let header = match SegmentHeader::decode(&self.image.bytes[..PAGE]) {
+        let header = match SegmentHeader::decode(&self.image[0..PAGE as u64]) {
             Ok(header) => header,
             // The identity of the directory was read before, and all files in a directory have the same version.
             Err(HeaderError::Version(_)) => return Ok(Err("its version is wrong")),

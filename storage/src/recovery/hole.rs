@@ -81,7 +81,7 @@ impl<D: Disk> Recovery<'_, D> {
             }
             durable = durable.max(told);
             if here {
-                let rest = &self.image.bytes[from.min(end) as usize..end as usize];
+                let rest = &self.image[from..end];
                 written = group::any_written(rest, identity, from);
             }
         }
@@ -100,7 +100,7 @@ impl<D: Disk> Recovery<'_, D> {
     }
 
     fn header_at(&self, identity: SegmentIdentity, offset: u64) -> Option<GroupHeader> {
-        let sector = &self.image.bytes[offset as usize..offset as usize + SECTOR];
+        let sector = &self.image[offset..offset + SECTOR as u64];
         let rest = self.identity.segment_bytes - offset;
         group::read_header(sector, identity, offset, rest).ok()
     }
@@ -112,7 +112,7 @@ impl<D: Disk> Recovery<'_, D> {
         durable: Lsn,
     ) -> Result<Option<(u64, GroupHeader)>, OpenError> {
         let expected = self.found.last.next();
-        let image = &self.image.bytes[search.from.min(search.end) as usize..search.end as usize];
+        let image = &self.image[search.from..search.end];
         let complete = group::written_bytes(image, search.identity, search.from);
         let mut offset = search.from;
         while offset < search.end {
@@ -146,7 +146,7 @@ impl<D: Disk> Recovery<'_, D> {
         if end > search.end {
             return Ok(false);
         }
-        let mut copy = self.image.bytes[offset as usize..end as usize].to_vec();
+        let mut copy = self.image[offset..end].to_vec();
         if !matches!(
             group::unseal(&mut copy, search.identity, offset),
             Found::Group(_)

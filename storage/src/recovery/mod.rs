@@ -327,12 +327,12 @@ impl<'a, D: Disk> Recovery<'a, D> {
         end: u64,
     ) -> Result<Result<u64, Gap>, OpenError> {
         let path = self.disk.path(&sequence.segment_name());
-        self.read_on(offset + SECTOR as u64, end)?;
-        let first = &self.image.bytes[offset as usize..][..SECTOR];
+        self.read_on(offset, SECTOR, end)?;
+        let first = &self.image[offset..offset + SECTOR as u64];
         if let Ok(header) = group::read_header(first, identity, offset, end - offset) {
-            self.read_on(offset + header.bytes as u64, end)?;
+            self.read_on(offset, header.bytes, end)?;
         }
-        let rest = &mut self.image.bytes[offset as usize..end as usize];
+        let rest = &mut self.image[offset..end];
         let header = match group::unseal(rest, identity, offset) {
             Found::Group(header) => header,
             other => return Ok(Err(Gap::new(other, offset))),
@@ -347,7 +347,6 @@ impl<'a, D: Disk> Recovery<'a, D> {
             Err(CheckError::Gap(gap)) => return Ok(Err(gap)),
             Err(CheckError::Refused(error)) => return Err(error),
         };
-        self.image.told = self.image.told.max(header.durable);
         let found = &mut self.found;
         let mut runs = Vec::new();
         found.carried = found.carried.max(header.carried);
@@ -374,6 +373,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             (self.visit)(Replayed::Record(at, record));
         }
         runs.into_iter().for_each(|run| found.index.insert(run));
+        self.image.told = self.image.told.max(header.durable);
         Ok(Ok(header.bytes as u64))
     }
 
