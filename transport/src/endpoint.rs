@@ -160,7 +160,7 @@ pub fn inquiry_config(
     Ok(config)
 }
 
-fn dialling_transport(role: Role, discovery: Discovery) -> Arc<QuicConfig> {
+pub fn dialling_transport(role: Role, discovery: Discovery) -> Arc<QuicConfig> {
     Arc::new(quic_config(role, suited(role, discovery)))
 }
 

@@ -101,7 +101,7 @@ pub use lookup::{Family, Resolver};
 pub use network::{QuicNetwork, check, start};
 pub use path::{MTU_MIN, mtu_of_paths};
 pub use pem::IdentityError;
-pub use raw::RawClient;
+pub use raw::{RawClient, RawDialler};
 pub use renewal::Renewal;
 pub use socket::buffer_caution;
 pub use terms::Terms;

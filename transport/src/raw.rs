@@ -2,18 +2,21 @@
 //! with any identity.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quinn::{Connection, ConnectionError, Endpoint};
+use quinn::{ClientConfig, Endpoint};
+use rustls::client::Resumption;
 use synod_engine::ids::{ClusterId, ReplicaId};
 
-use crate::endpoint;
-use crate::handshake::{self, ClientConnection, HANDSHAKE_MS, HandshakeError, Local, bounded};
+use crate::handshake::{self, ClientConnection, HANDSHAKE_MS, Local, bounded};
 use crate::identity::Identity;
 use crate::path::MTU_MIN;
+use crate::paths::Discovery;
 use crate::terms::Terms;
 use crate::version::{Role, Version};
+use crate::{TransportError, endpoint, tls};
 
 /// How long a write waits for room.
 const ROOM_WAIT: Duration = Duration::from_millis(1);
@@ -36,18 +39,8 @@ impl RawClient {
         address: SocketAddr,
         replica: ReplicaId,
     ) -> Result<RawClient, String> {
-        let (endpoint, connection) = dial(identity, cluster, address, replica, Role::Client)
-            .await
-            .map_err(|error| error.to_string())?;
-        let local = local(cluster);
-        let greeting = handshake::greet_gateway(connection.clone(), local, replica);
-        let client = bounded(&connection, local.timeout, greeting).await;
-        Ok(RawClient {
-            client: client.map_err(|error| error.to_string())?,
-            pending: Vec::new(),
-            sent: 0,
-            _endpoint: endpoint,
-        })
+        let dialler = RawDialler::new(identity, cluster).map_err(|error| error.to_string())?;
+        dialler.connect(address, replica).await
     }
 
     /// Sends as much as possible now and keeps the rest for the next call, unless too much is waiting already.
@@ -76,6 +69,48 @@ impl RawClient {
     }
 }
 
+/// Makes any number of [`RawClient`]s on one socket, each with a full handshake. Setting up a socket takes longer than a handshake.
+pub struct RawDialler {
+    endpoint: Endpoint,
+    config: ClientConfig,
+    local: Local,
+}
+
+impl RawDialler {
+    /// Needs a tokio runtime. Fails without a socket, or if TLS cannot use the identity.
+    pub fn new(identity: &Identity, cluster: ClusterId) -> Result<RawDialler, TransportError> {
+        let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        let protocols = Version::NEWEST.protocols(Role::Client).collect();
+        let crypto = tls::client_config(identity, protocols, Resumption::disabled())?;
+        let mut config = ClientConfig::new(Arc::new(crypto));
+        let discovery = Discovery::search(MTU_MIN);
+        config.transport_config(endpoint::dialling_transport(Role::Client, discovery));
+        Ok(RawDialler {
+            endpoint: endpoint::bind(any, identity, MTU_MIN, None)?,
+            config,
+            local: local(cluster),
+        })
+    }
+
+    /// Like [`RawClient::connect`].
+    pub async fn connect(
+        &self,
+        address: SocketAddr,
+        replica: ReplicaId,
+    ) -> Result<RawClient, String> {
+        let dialling = handshake::dial(&self.endpoint, &self.config, address, self.local, replica);
+        let connection = dialling.await.map_err(|error| error.to_string())?;
+        let greeting = handshake::greet_gateway(connection.clone(), self.local, replica);
+        let client = bounded(&connection, self.local.timeout, greeting).await;
+        Ok(RawClient {
+            client: client.map_err(|error| error.to_string())?,
+            pending: Vec::new(),
+            sent: 0,
+            _endpoint: self.endpoint.clone(),
+        })
+    }
+}
+
 fn local(cluster: ClusterId) -> Local {
     Local {
         version: Version::NEWEST,
@@ -87,20 +122,4 @@ fn local(cluster: ClusterId) -> Local {
         terms: Terms::NONE,
         timeout: Duration::from_millis(HANDSHAKE_MS),
     }
-}
-
-async fn dial(
-    identity: &Identity,
-    cluster: ClusterId,
-    address: SocketAddr,
-    replica: ReplicaId,
-    role: Role,
-) -> Result<(Endpoint, Connection), HandshakeError> {
-    let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-    let refused = |_| HandshakeError::Connection(ConnectionError::LocallyClosed);
-    let endpoint = endpoint::bind(any, identity, MTU_MIN, None).map_err(refused)?;
-    let config =
-        endpoint::client_config(identity, (role, Version::NEWEST), MTU_MIN).map_err(refused)?;
-    let connection = handshake::dial(&endpoint, &config, address, local(cluster), replica).await?;
-    Ok((endpoint, connection))
 }

@@ -9,7 +9,7 @@ use anyhow::Context;
 use synod_engine::ids::{ClusterId, ReplicaId};
 use synod_engine::wire::client::ClientMessage;
 use synod_process::progress::{counted, thousands};
-use synod_transport::{Identity, RawClient};
+use synod_transport::{Identity, RawDialler};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -59,7 +59,16 @@ impl BadClients {
         let runtime = runtime.enable_all().build();
         let runtime = runtime.context("the clients of this fault have no event loop")?;
         let (goes_on, ended) = watch::channel(());
-        let all = all(misbehaviour, callees, ended);
+        let _entered = runtime.enter();
+        let mut targets = Vec::new();
+        for callee in callees {
+            let dialler = RawDialler::new(&callee.identity, callee.cluster);
+            targets.push((
+                dialler.context("the clients of this fault cannot call")?,
+                callee,
+            ));
+        }
+        let all = all(misbehaviour, targets, ended);
         Ok(BadClients {
             misbehaviour,
             goes_on,
@@ -84,7 +93,7 @@ impl BadClients {
 
 async fn all(
     misbehaviour: Misbehaviour,
-    callees: Vec<Callee>,
+    targets: Vec<(RawDialler, Callee)>,
     ended: watch::Receiver<()>,
 ) -> Tally {
     let count = match misbehaviour {
@@ -92,14 +101,14 @@ async fn all(
         Misbehaviour::NeverRead => SLOW_CLIENTS,
     };
     let mut clients = JoinSet::new();
-    for callee in callees.into_iter().map(Arc::new) {
+    for target in targets.into_iter().map(Arc::new) {
         for _ in 0..count {
-            let (callee, mut ended) = (Arc::clone(&callee), ended.clone());
+            let (target, mut ended) = (Arc::clone(&target), ended.clone());
             clients.spawn(async move {
                 let mut tally = Tally::default();
                 tokio::select! {
                     _ = ended.changed() => {}
-                    () = one(misbehaviour, &callee, &mut tally) => {}
+                    () = one(misbehaviour, &target, &mut tally) => {}
                 }
                 tally
             });
@@ -115,7 +124,7 @@ async fn all(
 }
 
 /// One client, which comes again whenever its connection has ended.
-async fn one(misbehaviour: Misbehaviour, to: &Callee, tally: &mut Tally) {
+async fn one(misbehaviour: Misbehaviour, (dialler, to): &(RawDialler, Callee), tally: &mut Tally) {
     let mut calls = interval(STORM_EVERY);
     calls.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let question = ClientMessage::Status.encode();
@@ -125,8 +134,7 @@ async fn one(misbehaviour: Misbehaviour, to: &Callee, tally: &mut Tally) {
         // and from the kernel's work for the disk, and that is what would be measured.
         std::thread::sleep(PAUSE);
         tally.calls += 1;
-        let connecting = RawClient::connect(&to.identity, to.cluster, to.address, to.replica);
-        let Ok(mut client) = connecting.await else {
+        let Ok(mut client) = dialler.connect(to.address, to.replica).await else {
             continue;
         };
         tally.connections += 1;
