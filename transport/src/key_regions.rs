@@ -3,7 +3,7 @@
 //! QUIC does not tell. But it has its keys made by an algorithm of our choice, on the thread that works on the connection. The keys
 //! themselves are those of rustls, and are neither read nor wrapped here.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 
 use rustls::crypto::cipher::{AeadKey, Iv};
 use rustls::quic::{Algorithm, HeaderProtectionKey, PacketKey};
@@ -11,8 +11,8 @@ use rustls::quic::{Algorithm, HeaderProtectionKey, PacketKey};
 use crate::cache::{Prefetch, Region};
 
 thread_local! {
-    /// The keys that this thread has made last.
-    static MADE: Cell<KeyRegions> = const { Cell::new(KeyRegions::NONE) };
+    /// The keys that this thread has made last. For nearly every packet there are none.
+    static MADE: RefCell<Option<KeyRegions>> = const { RefCell::new(None) };
 }
 
 /// The newest keys, the very newest last. They come in pairs, one for each direction.
@@ -24,24 +24,22 @@ pub struct KeyRegions {
 }
 
 impl KeyRegions {
-    const NONE: KeyRegions = KeyRegions {
-        header: [Region::EMPTY; 2],
-        packet: [Region::EMPTY; 4],
-    };
-
     /// The keys of a connection that has just been created. One that was called makes all of them with its first packet.
     pub fn of_new_connection() -> KeyRegions {
-        MADE.take()
+        MADE.take().unwrap_or_default()
     }
 
     /// Lets QUIC work on the connection, and notes the keys that it makes meanwhile.
     pub fn watch<R>(&mut self, work: impl FnOnce() -> R) -> R {
         // Keys are also made for callers that are turned away.
-        MADE.set(KeyRegions::NONE);
+        MADE.with_borrow_mut(|made| *made = None);
         let result = work();
-        let made = MADE.get();
-        append(&mut self.header, &made.header);
-        append(&mut self.packet, &made.packet);
+        MADE.with_borrow(|made| {
+            if let Some(made) = made {
+                append(&mut self.header, &made.header);
+                append(&mut self.packet, &made.packet);
+            }
+        });
         result
     }
 }
@@ -66,16 +64,16 @@ pub struct Observed(pub &'static dyn Algorithm);
 
 impl Algorithm for Observed {
     fn packet_key(&self, key: AeadKey, iv: Iv) -> Box<dyn PacketKey> {
-        let (key, mut made) = (self.0.packet_key(key, iv), MADE.get());
-        append(&mut made.packet, &[Region::of(&*key)]);
-        MADE.set(made);
+        let key = self.0.packet_key(key, iv);
+        let newest = [Region::of(&*key)];
+        MADE.with_borrow_mut(|made| append(&mut made.get_or_insert_default().packet, &newest));
         key
     }
 
     fn header_protection_key(&self, key: AeadKey) -> Box<dyn HeaderProtectionKey> {
-        let (key, mut made) = (self.0.header_protection_key(key), MADE.get());
-        append(&mut made.header, &[Region::of(&*key)]);
-        MADE.set(made);
+        let key = self.0.header_protection_key(key);
+        let newest = [Region::of(&*key)];
+        MADE.with_borrow_mut(|made| append(&mut made.get_or_insert_default().header, &newest));
         key
     }
 
