@@ -66,6 +66,9 @@ struct World {
     /// Until when the replica is busy.
     busy_until: Duration,
     clients: DetachedClients,
+    calling: ClientConfig,
+    /// The datagrams that the replica has sent to other hosts.
+    elsewhere: Vec<Vec<u8>>,
     /// By time and number: whether it is for the replica, and its contents.
     datagrams: BTreeMap<(Duration, u64), (bool, Vec<u8>)>,
     carried: u64,
@@ -120,6 +123,8 @@ impl World {
             delay,
             busy_until: Duration::ZERO,
             clients: DetachedClients::new(&calling, clients, origin).expect("TLS"),
+            calling,
+            elsewhere: Vec::new(),
             datagrams: BTreeMap::new(),
             carried: 0,
             origin,
@@ -238,7 +243,13 @@ impl World {
                 self.sends += u64::from(!trains.first().is_empty());
                 for train in trains.first() {
                     let bytes = &train.contents[..train.transmit.size];
-                    self.carry(false, self.busy_until, train.transmit.segment_size, bytes);
+                    let segment = train.transmit.segment_size;
+                    if train.transmit.destination == address(2) {
+                        self.carry(false, self.busy_until, segment, bytes);
+                    } else {
+                        let datagrams = bytes.chunks(segment.unwrap_or(bytes.len()));
+                        self.elsewhere.extend(datagrams.map(<[u8]>::to_vec));
+                    }
                 }
                 trains.remove(u64::MAX);
             }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use quinn_proto::Incoming;
 
-use super::churn::SOURCES_MAX;
+use super::churn::OFFENDERS_MAX;
 use crate::endpoint::WAITING_MAX;
 use crate::handshake::PATIENT_HANDSHAKE_MS;
 use crate::handshake_limiter::{Verdict, network};
@@ -16,7 +16,7 @@ use crate::handshake_limiter::{Verdict, network};
 const WAIT_MAX: Duration = Duration::from_millis(PATIENT_HANDSHAKE_MS);
 /// The number of networks without a place after which the search ends.
 const CROWDED_MAX: usize = 8;
-const _: () = assert!(SOURCES_MAX < CROWDED_MAX);
+const _: () = assert!(OFFENDERS_MAX < CROWDED_MAX);
 /// The queue is flooded while it has so many callers that came within this time. A script that calls again and again has one at a time,
 /// and a crowd that calls once and waits no longer counts long before it gives up.
 const FLOOD_CALLERS: usize = 16;

@@ -3,10 +3,13 @@
 //! A crowd that returns is let in as fast as possible, because it is over soon. One that keeps coming would take the loop from the
 //! clients that stay for as long as it likes, so its handshakes are spread out.
 //!
-//! A network that causes this by itself is a *source*. While callers flood the queue, those of a source come last, and rarely.
+//! The two look alike at first. So unless there is a reason for a crowd, its first handshakes are spread out a little.
+//!
+//! A network that causes this by itself is an *offender*. While callers flood the queue, those of an offender come last, and rarely.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::handshake_limiter::network;
@@ -17,12 +20,19 @@ const PERIOD: Duration = Duration::from_secs(1);
 const SHORT_MAX: u32 = 32;
 /// Between two handshakes while there are more. They then take about a tenth of the loop's time.
 const SPACING: Duration = Duration::from_millis(10);
-/// Between two handshakes with sources. They then take a hundredth of the time, which hardly shows in a p99.
-const SOURCE_SPACING: Duration = Duration::from_millis(100);
-/// A source remains one while it has so many short connections in a period: most of those that it gets.
-const SOURCE_SHORT_MIN: u32 = 7;
+/// A crowd is over when no handshake has begun for so long.
+const CROWD_GAP: Duration = Duration::from_millis(50);
+/// The handshakes of an unexpected crowd that are spread out: enough to see whether its clients stay. A process with the usual four
+/// connections is no crowd.
+const TRIAL: Range<u32> = 4..SHORT_MAX + 8;
+/// Between two of these, so that a request meets one at most.
+const TRIAL_SPACING: Duration = Duration::from_millis(4);
+/// Between two handshakes with offenders. They then take a hundredth of the time, which hardly shows in a p99.
+const OFFENDER_SPACING: Duration = Duration::from_millis(100);
+/// An offender remains one while it has so many short connections in a period: most of those that it gets.
+const OFFENDER_SHORT_MIN: u32 = 7;
 /// Further networks are treated like any other.
-pub const SOURCES_MAX: usize = 4;
+pub const OFFENDERS_MAX: usize = 4;
 
 pub struct Churn {
     /// When the current period began, and the short connections since.
@@ -33,9 +43,12 @@ pub struct Churn {
     /// Until when handshakes are spread out.
     until: Instant,
     next_at: Instant,
+    /// The handshakes of the current crowd, and until when further ones belong to it.
+    crowd: u32,
+    crowd_until: Instant,
     /// Each with the time until which it is one.
-    sources: HashMap<IpAddr, Instant>,
-    next_source_at: Instant,
+    offenders: HashMap<IpAddr, Instant>,
+    next_offender_at: Instant,
 }
 
 impl Churn {
@@ -46,8 +59,11 @@ impl Churn {
             short_of: HashMap::new(),
             until: now,
             next_at: now,
-            sources: HashMap::new(),
-            next_source_at: now,
+            // A replica that starts expects one.
+            crowd: TRIAL.end,
+            crowd_until: now + PERIOD,
+            offenders: HashMap::new(),
+            next_offender_at: now,
         }
     }
 
@@ -66,39 +82,51 @@ impl Churn {
         if self.short >= SHORT_MAX {
             self.until = until;
         }
-        self.sources.retain(|_, until| now < *until);
+        self.offenders.retain(|_, until| now < *until);
         let from = network(address.ip());
         let short = self.short_of.entry(from).or_default();
         *short += 1;
-        let is_source = match self.sources.contains_key(&from) {
-            true => *short >= SOURCE_SHORT_MIN,
-            false => *short >= SHORT_MAX && self.sources.len() < SOURCES_MAX,
+        let is_offender = match self.offenders.contains_key(&from) {
+            true => *short >= OFFENDER_SHORT_MIN,
+            false => *short >= SHORT_MAX && self.offenders.len() < OFFENDERS_MAX,
         };
-        if is_source {
-            self.sources.insert(from, until);
+        if is_offender {
+            self.offenders.insert(from, until);
             self.until = until;
         }
     }
 
-    pub fn is_source(&self, address: SocketAddr, now: Instant) -> bool {
-        let until = self.sources.get(&network(address.ip()));
+    pub fn is_offender(&self, address: SocketAddr, now: Instant) -> bool {
+        let until = self.offenders.get(&network(address.ip()));
         until.is_some_and(|until| now < *until)
     }
 
-    /// Only callers of sources are left. Returns whether one of them has its turn. Either way, this counts as a handshake, so that the
+    /// Only callers of offenders are left. Returns whether one of them has its turn. Either way, this counts as a handshake, so that the
     /// queue is not searched again at once.
-    pub fn take_turn_of_sources(&mut self, now: Instant) -> bool {
+    pub fn take_turn_of_offenders(&mut self, now: Instant) -> bool {
         self.note_handshake(now);
-        let is_due = now >= self.next_source_at;
+        let is_due = now >= self.next_offender_at;
         if is_due {
-            self.next_source_at = now + SOURCE_SPACING;
+            self.next_offender_at = now + OFFENDER_SPACING;
         }
         is_due
     }
 
+    /// Clients have a reason to come now.
+    pub fn expect_crowd(&mut self, now: Instant) {
+        (self.crowd, self.crowd_until) = (TRIAL.end, now + PERIOD);
+    }
+
     pub fn note_handshake(&mut self, now: Instant) {
+        if now >= self.crowd_until {
+            self.crowd = 0;
+        }
+        self.crowd = self.crowd.saturating_add(1);
+        self.crowd_until = self.crowd_until.max(now + CROWD_GAP);
         if now < self.until {
             self.next_at = now + SPACING;
+        } else if TRIAL.contains(&self.crowd) {
+            self.next_at = now + TRIAL_SPACING;
         }
     }
 
@@ -113,20 +141,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_networks_that_keep_leaving_are_sources_and_only_a_few() {
+    fn only_networks_that_keep_leaving_are_offenders_and_only_a_few() {
         let (now, host) = (Instant::now(), |host| {
             SocketAddr::from(([10, 0, 0, host], 1))
         });
         let mut churn = Churn::new(now);
-        let mut sources_after = |periods: u32, short: [u32; 6]| {
+        let mut offenders_after = |periods: u32, short: [u32; 6]| {
             let now = now + periods * PERIOD;
             for (each, count) in (0..).zip(short) {
                 (0..count).for_each(|_| churn.note_left(host(each), now, now));
             }
-            Vec::from_iter((0..6).filter(|each| churn.is_source(host(*each), now)))
+            Vec::from_iter((0..6).filter(|each| churn.is_offender(host(*each), now)))
         };
-        assert_eq!(sources_after(0, [31, 32, 32, 32, 32, 32]), [1, 2, 3, 4]);
-        assert_eq!(sources_after(1, [7, 7, 6, 0, 0, 0]), [1, 2, 3, 4]);
-        assert_eq!(sources_after(2, [0, 0, 7, 0, 0, 32]), [1, 5]);
+        assert_eq!(offenders_after(0, [31, 32, 32, 32, 32, 32]), [1, 2, 3, 4]);
+        assert_eq!(offenders_after(1, [7, 7, 6, 0, 0, 0]), [1, 2, 3, 4]);
+        assert_eq!(offenders_after(2, [0, 0, 7, 0, 0, 32]), [1, 5]);
     }
 }

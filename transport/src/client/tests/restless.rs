@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_engine::ids::Ballot;
 use synod_engine::wire::client::ServerMessage;
 
-use super::{HANDSHAKE, REPLICA, World};
+use super::{DetachedClients, HANDSHAKE, REPLICA, Received, World, address};
 
 /// The longest time that a request takes, of clients that ask one after the other.
 fn slowest(world: &mut World, clients: usize, mut meanwhile: impl FnMut(&mut World)) -> Duration {
@@ -66,8 +66,77 @@ fn clients_that_keep_coming_get_a_part_of_the_time_and_only_as_long_as_they_do()
     let is_few = |handshakes| (8..=30).contains(&handshakes);
     assert!(spread.into_iter().all(is_few), "{spread:?} in a second");
     handshakes_in(6 * second, false);
-    let at_once = handshakes_in(second / 10, true);
-    assert!(at_once > 30, "{at_once} in a tenth of a second");
+    let again = handshakes_in(second / 5, true);
+    assert!(again > 30, "{again} in a fifth of a second");
+}
+
+#[test]
+fn a_crowd_begins_slowly_unless_the_leader_has_changed() {
+    const CLIENTS: usize = 200;
+    let [expected, unexpected] = [true, false].map(|has_changed| {
+        let mut world = World::new(CLIENTS, Duration::from_micros(50));
+        let calm_until = world.until_connected(CLIENTS) + Duration::from_secs(3);
+        world.run_until(|world| world.now >= calm_until);
+        let (since, before) = (world.now, world.counters.handshakes_begun.get());
+        if has_changed {
+            world.replica.begin(world.origin + since);
+            announce_leader(&mut world, 1);
+        }
+        (0..CLIENTS).for_each(|at| world.clients.call_again(at));
+        world.run_until(|world| world.now >= since + 60 * HANDSHAKE);
+        let early = world.counters.handshakes_begun.get() - before;
+        (early, world.until_connected(CLIENTS) - since)
+    });
+    let delay = unexpected.1.saturating_sub(expected.1);
+    assert!(
+        expected.0 >= 40 && unexpected.0 <= 20 && delay < Duration::from_millis(150),
+        "{expected:?} and {unexpected:?}"
+    );
+}
+
+fn announce_leader(world: &mut World, round: u64) {
+    let ballot = Ballot {
+        round,
+        replica: REPLICA,
+    };
+    let leader = Some(REPLICA);
+    let news = ServerMessage::Leader { ballot, leader };
+    world.replica.announce(news.encode());
+}
+
+/// At the end of the queue, each of them would wait for seconds.
+#[test]
+fn clients_of_another_host_overtake_those_that_keep_coming() {
+    const RESTLESS: usize = 100;
+    const VISITORS: usize = 10;
+    let mut world = World::new(RESTLESS, Duration::from_micros(50));
+    let storm = |world: &mut World| (0..RESTLESS).for_each(|at| world.clients.call_again(at));
+    let since = world.until_connected(RESTLESS) + Duration::from_secs(2);
+    world.run_until(|world| {
+        storm(world);
+        world.now >= since
+    });
+    let visitors = DetachedClients::new(&world.calling, VISITORS, world.origin + world.now);
+    let mut visitors = visitors.expect("TLS");
+    world.run_until(|world| {
+        storm(world);
+        let now = world.origin + world.now;
+        for datagram in world.elsewhere.drain(..) {
+            visitors.receive(now, address(1), &datagram);
+        }
+        visitors.turn(now, |_, datagram| {
+            world.replica.receive(Received {
+                from: address(3),
+                to: None,
+                ecn: None,
+                datagram_bytes: datagram.len(),
+                bytes: datagram.into(),
+            });
+        });
+        visitors.connected() == VISITORS
+    });
+    let took = world.now - since;
+    assert!(took < Duration::from_millis(250), "{took:?}");
 }
 
 /// They share an address, so they are held back together, but only while many of them keep calling.
@@ -98,13 +167,7 @@ fn a_former_connection_takes_no_requests_from_the_one_that_is_used() {
         let former = world.clients.call_beside(0);
         world.until_connected(1);
         // Both connections have something to acknowledge.
-        let ballot = Ballot {
-            round,
-            replica: REPLICA,
-        };
-        let leader = Some(REPLICA);
-        let news = ServerMessage::Leader { ballot, leader };
-        world.replica.announce(news.encode());
+        announce_leader(&mut world, round);
         let until = world.now + Duration::from_micros(round);
         world.run_until(|world| world.now >= until);
         let clients = world.clients.clients(0);

@@ -46,8 +46,8 @@ impl Endpoint {
         self.limiter.is_peer_address(caller.remote_address())
     }
 
-    fn is_of_source(&self, caller: &Incoming) -> bool {
-        self.churn.is_source(caller.remote_address(), self.now) && !self.is_peer(caller)
+    fn is_of_offender(&self, caller: &Incoming) -> bool {
+        self.churn.is_offender(caller.remote_address(), self.now) && !self.is_peer(caller)
     }
 
     /// The number of peers that wait before all other callers.
@@ -72,7 +72,7 @@ impl Endpoint {
                 break;
             };
             let is_held = self.churn.holds_until(self.now).is_some()
-                || self.waiting.is_flooded(self.now) && self.is_of_source(&incoming);
+                || self.waiting.is_flooded(self.now) && self.is_of_offender(&incoming);
             let verdict = match incoming.remote_address_validated() {
                 _ if self.is_peer(&incoming) => self.decide(&incoming),
                 true if is_held || !self.waiting.is_empty() => Verdict::Ignore,
@@ -101,17 +101,17 @@ impl Endpoint {
             return;
         }
         let mut waiting = std::mem::take(&mut self.waiting);
-        let (is_flooded, mut has_sources) = (waiting.is_flooded(self.now), false);
+        let (is_flooded, mut has_offenders) = (waiting.is_flooded(self.now), false);
         let mut next = waiting.next(|caller| {
-            if is_flooded && self.is_of_source(caller) {
-                has_sources = true;
+            if is_flooded && self.is_of_offender(caller) {
+                has_offenders = true;
                 return Verdict::Ignore;
             }
             self.decide(caller)
         });
-        if next.is_none() && has_sources {
+        if next.is_none() && has_offenders {
             waiting.may_enter = true;
-            if self.churn.take_turn_of_sources(self.now) {
+            if self.churn.take_turn_of_offenders(self.now) {
                 next = waiting.next_recent(self.now, |caller| self.decide(caller));
             }
         }

@@ -49,6 +49,8 @@ impl Endpoint {
 
     /// Queues a frame for every client, and keeps it for new ones.
     pub fn announce(&mut self, frame: Bytes) {
+        // Clients move to a new leader.
+        self.churn.expect_crowd(self.now);
         for at in self.clients.connections() {
             self.push_reply(at, &frame);
         }
