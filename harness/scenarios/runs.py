@@ -1,14 +1,11 @@
 """Runs of `synod` for targets.py and pairs.py, and the figures of their results."""
 
-import concurrent.futures
-import contextlib
 import functools
 import json
 import pathlib
 import statistics
 import subprocess
 import sys
-import time
 
 SYNOD = ("synod", "quic")
 TCP = ("raft-rs", "tcp")
@@ -26,9 +23,9 @@ class Runs:
         # What every command is started by, if by anything.
         self.prefix = []
 
-    def call(self, command, seconds, folder="data"):
+    def call(self, command, seconds):
         """What a command of synod prints as JSON."""
-        data = pathlib.Path(self.arguments.data or self.arguments.out) / folder
+        data = pathlib.Path(self.arguments.data or self.arguments.out) / "data"
         command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
         command = [*self.prefix, self.arguments.synod, *map(str, command)]
         sys.stderr.write(f"   {' '.join(command[1:])}\n")
@@ -48,16 +45,6 @@ class Runs:
         # A run that is confined to one core names another machine than the rest of its table.
         self.last = self.last if self.prefix else result
         return result
-
-    @contextlib.contextmanager
-    def beside(self, flags, seconds):
-        """Another run, which is not measured, for as long as the block takes."""
-        with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            other = pool.submit(self.call, ["run", *flags, "--name", f"beside-{time.time_ns()}"], seconds, "data-beside")
-            yield
-            if other.done():
-                self.failures.append(f"the run beside it was too short: {seconds} s")
-            other.result()
 
     def several(self, flags, subjects=(SYNOD,), **times):
         """A list of results for each subject."""

@@ -22,7 +22,7 @@ import statistics
 import sys
 
 sys.dont_write_bytecode = True
-from bad_clients import bad_clients, bad_clients_apart, bad_clients_at_peak
+from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, summary, tail, throughput
 from tails import beginning, lingering, peak, steady
@@ -335,19 +335,22 @@ def held(runs):
 def returns(runs):
     """The time until throughput and p99 are back at 90 %. A run in which they never were counts with its whole length."""
 
-    def seconds(clients, fault, away):
+    def seconds(target, clients, fault, away=0):
         (results,) = runs.several([*own_connections(clients, 8192), "--fault", fault], seconds=13, warmup=1)
-        return median(results, lambda result: result["faults"][0].get("recovered_after_ms", 10_000)) / 1000 - away
+        times = summary(result["faults"][0].get("recovered_after_ms", 10_000) / 1000 - away for result in results)
+        return {**times, **at_most(target, times["value"])} if target else times
 
     figures = {
-        "kill leader, 256 clients, s": at_most(0.5, seconds(256, "kill leader at 5s for 7500ms", 0)),
+        # A machine that has become a tenth slower by itself is not back either.
+        "control: a harmless fault, s": seconds(None, 256, "slow-clients follower at 5s for 300ms"),
+        "kill leader, 256 clients, s": seconds(0.5, 256, "kill leader at 5s for 7500ms"),
         # It then catches up on the same cores and the same disk.
-        "the same, if it returns after 1 s": at_most(0.5, seconds(256, "kill leader at 5s", 0)),
-        "kill all, 256 clients, s": at_most(1.5, seconds(256, "kill all at 5s for 1s", 1)),
-        "kill all, 1,000 clients, s": at_most(3, seconds(1000, "kill all at 5s for 1s", 1)),
+        "the same, if it returns after 1 s": seconds(0.5, 256, "kill leader at 5s"),
+        "kill all, 256 clients, s": seconds(1.5, 256, "kill all at 5s for 1s", away=1),
+        "kill all, 1,000 clients, s": seconds(3, 1000, "kill all at 5s for 1s", away=1),
     }
     runs.prefix = ["taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
-    figures["kill all, 256 clients, one core, s"] = at_most(3, seconds(256, "kill all at 5s for 1s", 1))
+    figures["kill all, 256 clients, one core, s"] = seconds(3, 256, "kill all at 5s for 1s", away=1)
     return figures
 
 
@@ -381,11 +384,11 @@ ROWS = [
     ("idle", "loopback, 10,000 idle connections", 2, idle),
     ("probes", "loopback, probes of the packet size", 1, probes),
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
-    ("bad-clients", "loopback, clients that misbehave", 5, bad_clients),
+    ("bad-clients", "loopback, clients that misbehave", 7, bad_clients),
     ("bad-at-peak", "loopback, clients that misbehave, at full load", 2, bad_clients_at_peak),
-    ("bad-apart", "loopback, clients that misbehave on another core", 6, bad_clients_apart),
+    ("storm-onset", "loopback, the first seconds of a storm", 1, storm_onset),
     ("held", "loopback, 10,000 connections for ten minutes", 11, held),
-    ("returns", "loopback, hundreds of clients come back at once", 6, returns),
+    ("returns", "loopback, hundreds of clients come back at once", 10, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
@@ -450,8 +453,8 @@ def main():
     report = json.loads(path.read_text()) if path.exists() else {"schema_version": 1, "rows": []}
     for name, title, _, way in rows:
         row = measure(name, title, way, arguments)
-        same = [known for known in report["rows"] if known["name"] != name and known["machine"] == row["machine"]]
         order = [known[0] for known in ROWS]
+        same = [known for known in report["rows"] if known["name"] in set(order) - {name} and known["machine"] == row["machine"]]
         report["rows"] = sorted([*same, row], key=lambda known: order.index(known["name"]))
         path.write_text(json.dumps(report, indent=2) + "\n")
     machine = report["rows"][0]["machine"]
