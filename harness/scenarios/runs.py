@@ -20,6 +20,8 @@ class Runs:
         self.arguments = arguments
         self.failures = []
         self.last = None
+        # The cores that the hypervisor took from each run.
+        self.stolen = []
         # What every command is started by, if by anything.
         self.prefix = []
 
@@ -42,6 +44,8 @@ class Runs:
             command += ["--programs", self.arguments.programs]
         result = self.call(command, seconds)
         self.failures += result["problems"]
+        if use := result.get("machine_use"):
+            self.stolen.append(use["stolen_cores"])
         # A run that is confined to one core names another machine than the rest of its table.
         self.last = self.last if self.prefix else result
         return result
@@ -70,7 +74,7 @@ def median(results, figure):
 
 def summary(values):
     values = sorted(round(value, 2) for value in values)
-    return {"value": statistics.median(values), "range": [values[0], values[-1]]}
+    return {"value": round(statistics.median(values), 3), "range": [values[0], values[-1]]}
 
 
 def throughput(result):

@@ -408,6 +408,9 @@ def measure(name, title, way, arguments):
     print(f"{name}: {title}", file=sys.stderr, flush=True)
     runs = Runs(arguments)
     figures = way(runs)
+    if runs.stolen:
+        # A busy host can hide a miss as well as cause one.
+        figures["cores that the hypervisor took"] = summary(runs.stolen)
     last = runs.last
     return {
         "name": name,
