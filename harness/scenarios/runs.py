@@ -25,9 +25,9 @@ class Runs:
         # What every command is started by, if by anything.
         self.prefix = []
 
-    def call(self, command, seconds):
+    def call(self, command, seconds, folder="data"):
         """What a command of synod prints as JSON."""
-        data = pathlib.Path(self.arguments.data or self.arguments.out) / "data"
+        data = pathlib.Path(self.arguments.data or self.arguments.out) / folder
         command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
         command = [*self.prefix, self.arguments.synod, *map(str, command)]
         sys.stderr.write(f"   {' '.join(command[1:])}\n")
