@@ -1,5 +1,7 @@
 //! Phase 2 on the leader's side: the window, what was sent to each peer, and what a quorum has acknowledged.
 
+mod patience;
+
 use std::collections::VecDeque;
 
 use crate::config::Config;
@@ -13,6 +15,7 @@ use crate::paxos::linger::Linger;
 use crate::paxos::slots::Slots;
 use crate::paxos::thrift::{ReleaseTime, Thrift};
 use crate::quorum::Tally;
+use patience::Patience;
 
 /// A batch has at most this part of what may be in flight, so that several are, and each arrives soon.
 const BATCHES_IN_FLIGHT: usize = 4;
@@ -20,8 +23,6 @@ const BATCHES_IN_FLIGHT: usize = 4;
 const INTAKE_NS: u64 = 250_000_000;
 /// As many bytes of them may wait in any case, so that a burst after a quiet time is not refused.
 const INTAKE_BYTES_MIN: usize = 256 << 10;
-/// What was sent again in vain is sent again after twice the time, up to this power of two.
-const RESEND_DOUBLINGS_MAX: u32 = 2;
 
 #[derive(Clone, Debug)]
 pub struct Leader {
@@ -75,10 +76,7 @@ struct Peer {
     unacknowledged: VecDeque<Sent>,
     unacknowledged_bytes: usize,
     flow: Flow,
-    /// The time that the last acknowledged value took.
-    latency_ns: u64,
-    /// Times that values were sent again since the peer received anything new.
-    resends: u32,
+    patience: Patience,
     /// The slot that its last heartbeat reported as received, and since when that has not changed.
     received: Slot,
     stuck_since: Time,
@@ -92,6 +90,8 @@ struct Sent {
     slot: Slot,
     bytes: usize,
     at: Time,
+    /// The latency of the peer at that time.
+    expected_ns: u64,
 }
 
 impl Leader {
@@ -159,7 +159,7 @@ impl Leader {
     pub fn latency_ns(&self, peer: ReplicaId) -> u64 {
         let mut peers = self.peers.iter();
         let found = peers.find(|known| known.replica == peer);
-        found.map_or(u64::MAX, |peer| peer.latency_ns)
+        found.map_or(u64::MAX, |peer| peer.patience.latency_ns)
     }
 
     /// Whether another value may be proposed. This is self-clocking: with few slots in flight, batches leave
@@ -357,21 +357,21 @@ impl Leader {
         if received != peer.received {
             peer.received = received;
             peer.stuck_since = now;
-            peer.resends = 0;
+            peer.patience.resends = 0;
         }
         let reachable = received.next() >= slots.base() && received < next;
         if peer.disk_is_behind {
             // It would drop the resent values as well.
             return;
         }
-        let retransmit_ns = peer.patience_ns(config);
+        let retransmit_ns = peer.patience.duration_ns(config);
         if !peer.streaming {
             if reachable {
                 peer.rewind(now, received.next());
             }
         } else if received.next() < peer.next && now.since(peer.stuck_since) >= retransmit_ns {
             if reachable {
-                peer.resends += 1;
+                peer.patience.resends += 1;
                 peer.rewind(now, received.next());
             } else {
                 peer.streaming = false;
@@ -451,13 +451,6 @@ impl Peer {
         !self.flow.has_room(self.unacknowledged_bytes, bytes_max)
     }
 
-    /// How long the peer may receive nothing new before values are sent again. They may still be on their way, and on a
-    /// slow path copies would delay everything that follows.
-    fn patience_ns(&self, config: &Config) -> u64 {
-        let usual_ns = config.timers.retransmit_ns.max(2 * self.latency_ns);
-        usual_ns << self.resends.min(RESEND_DOUBLINGS_MAX)
-    }
-
     fn sent(&mut self, slot: Slot, bytes: usize, now: Time) {
         assert_eq!(slot, self.next, "a peer is sent slots in order");
         if self.unacknowledged.is_empty() {
@@ -469,6 +462,7 @@ impl Peer {
             slot,
             bytes,
             at: now,
+            expected_ns: self.patience.latency_ns,
         });
         self.unacknowledged_bytes += bytes;
     }
@@ -481,8 +475,10 @@ impl Peer {
             self.unacknowledged.pop_front();
             self.unacknowledged_bytes -= sent.bytes;
             self.stuck_since = now;
-            self.latency_ns = now.since(sent.at);
-            self.flow.delivered(now, sent.bytes, self.latency_ns);
+            let latency_ns = now.since(sent.at);
+            self.patience.latency_ns = latency_ns;
+            self.patience.expected_ns = sent.expected_ns;
+            self.flow.delivered(now, sent.bytes, latency_ns);
         }
     }
 

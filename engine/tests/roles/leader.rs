@@ -349,6 +349,40 @@ fn on_a_slow_path_values_have_more_time_to_arrive_and_more_after_each_copy_in_va
     }
 }
 
+/// All replicas were stopped, and their links broke when they went on. Nothing was chosen for twice as long again.
+#[test]
+fn values_that_a_stall_has_held_up_do_not_make_the_path_a_slow_one() {
+    for stall_s in [7, 3_600] {
+        let mut nine = Nine::new(1);
+        nine.receive(0, heartbeat(leads(), 3, 3));
+        nine.send_all(0);
+        let end = stall_s * 1_000_000_000;
+        for slot in [4, 5, 6].map(Slot) {
+            nine.leader.on_accepted(Time(end), TWO, slot, &nine.config);
+        }
+        let stuck = heartbeat(leads(), 6, 6);
+        assert_eq!(nine.receive(end, stuck.clone()), None);
+        let due = end + 6 * nine.config.timers.retransmit_ns;
+        assert_eq!(nine.receive(due, stuck), Some(7), "after {stall_s} s");
+    }
+}
+
+#[test]
+fn a_path_on_which_the_next_values_take_as_long_is_a_slow_one() {
+    let mut nine = Nine::new(1);
+    let latency = 20 * nine.config.timers.retransmit_ns;
+    for (slot, at) in [(4, 0), (5, 2 * latency)] {
+        nine.leader.stream_from(Time(at), TWO, Slot(slot));
+        nine.send_all(at);
+        nine.leader
+            .on_accepted(Time(at + latency), TWO, Slot(slot), &nine.config);
+    }
+    let stuck = heartbeat(leads(), 5, 5);
+    assert_eq!(nine.receive(3 * latency, stuck.clone()), None);
+    assert_eq!(nine.receive(5 * latency - 1, stuck.clone()), None);
+    assert_eq!(nine.receive(5 * latency, stuck), Some(6));
+}
+
 #[test]
 fn a_peer_that_received_everything_still_has_to_acknowledge_it() {
     let mut nine = Nine::new(1);
