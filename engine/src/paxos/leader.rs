@@ -1,6 +1,7 @@
 //! Phase 2 on the leader's side: the window, what was sent to each peer, and what a quorum has acknowledged.
 
 mod patience;
+mod peer;
 
 use std::collections::VecDeque;
 
@@ -15,7 +16,7 @@ use crate::paxos::linger::Linger;
 use crate::paxos::slots::Slots;
 use crate::paxos::thrift::{ReleaseTime, Thrift};
 use crate::quorum::Tally;
-use patience::Patience;
+use peer::Peer;
 
 /// A batch has at most this part of what may be in flight, so that several are, and each arrives soon.
 const BATCHES_IN_FLIGHT: usize = 4;
@@ -59,39 +60,6 @@ struct InFlight {
     slot: Slot,
     bytes: usize,
     proposed_at: Time,
-}
-
-/// What was sent to one peer.
-#[derive(Clone, Debug, Default)]
-struct Peer {
-    replica: ReplicaId,
-    /// The next slot to send, if it is streaming.
-    next: Slot,
-    /// Whether Accepts are being streamed to it. Otherwise the peer fetches values, and its heartbeats show when it
-    /// has caught up.
-    streaming: bool,
-    /// Every slot below this one was sent at least once.
-    sent_below: Slot,
-    /// What was sent but not acknowledged.
-    unacknowledged: VecDeque<Sent>,
-    unacknowledged_bytes: usize,
-    flow: Flow,
-    patience: Patience,
-    /// The slot that its last heartbeat reported as received, and since when that has not changed.
-    received: Slot,
-    stuck_since: Time,
-    /// So much is waiting for its disk that nothing more is sent.
-    disk_is_behind: bool,
-}
-
-/// A value that was sent to a peer.
-#[derive(Clone, Copy, Debug)]
-struct Sent {
-    slot: Slot,
-    bytes: usize,
-    at: Time,
-    /// The latency of the peer at that time.
-    expected_ns: u64,
 }
 
 impl Leader {
@@ -423,71 +391,6 @@ impl Leader {
                 .is_none_or(|front| front.slot == commit_index.next()),
             "the window does not start after the commit index {commit_index}"
         );
-    }
-}
-
-impl Peer {
-    fn new(replica: ReplicaId) -> Peer {
-        Peer {
-            replica,
-            ..Peer::default()
-        }
-    }
-
-    /// The maximum number of bytes that a slow peer may occupy in the leader's queues.
-    fn has_room(&self, config: &Config) -> bool {
-        !self.disk_is_behind
-            && !self.is_full(config)
-            && (self.unacknowledged.len() as u64) < config.limits.window_slots_max
-    }
-
-    /// Whether its next slot has to wait, so that it gets several at once.
-    fn is_withheld(&self, thrift: Option<&Thrift>) -> bool {
-        thrift.is_some_and(|thrift| !thrift.allows(self.replica, self.next))
-    }
-
-    fn is_full(&self, config: &Config) -> bool {
-        let bytes_max = config.limits.peer_bytes_max;
-        !self.flow.has_room(self.unacknowledged_bytes, bytes_max)
-    }
-
-    fn sent(&mut self, slot: Slot, bytes: usize, now: Time) {
-        assert_eq!(slot, self.next, "a peer is sent slots in order");
-        if self.unacknowledged.is_empty() {
-            self.stuck_since = now;
-        }
-        self.next = slot.next();
-        self.sent_below = self.sent_below.max(self.next);
-        self.unacknowledged.push_back(Sent {
-            slot,
-            bytes,
-            at: now,
-            expected_ns: self.patience.latency_ns,
-        });
-        self.unacknowledged_bytes += bytes;
-    }
-
-    fn acknowledged(&mut self, now: Time, through: Slot) {
-        while let Some(sent) = self.unacknowledged.front().copied() {
-            if sent.slot > through {
-                break;
-            }
-            self.unacknowledged.pop_front();
-            self.unacknowledged_bytes -= sent.bytes;
-            self.stuck_since = now;
-            let latency_ns = now.since(sent.at);
-            self.patience.latency_ns = latency_ns;
-            self.patience.expected_ns = sent.expected_ns;
-            self.flow.delivered(now, sent.bytes, latency_ns);
-        }
-    }
-
-    fn rewind(&mut self, now: Time, next: Slot) {
-        self.next = next;
-        self.streaming = true;
-        self.unacknowledged.clear();
-        self.unacknowledged_bytes = 0;
-        self.stuck_since = now;
     }
 }
 

@@ -402,7 +402,7 @@ pub const BUGS: &[Bug] = &[
         "nothing bounds what waits for one peer (scylladb#31402)",
         LIVENESS,
         &[edit(
-            LEADER,
+            "engine/src/paxos/leader/peer.rs",
             "«!self.disk_is_behind && !self.is_full(config) \
              && (self.unacknowledged.len() as u64) < config.limits.window_slots_max»",
             "true",
