@@ -217,8 +217,6 @@ async fn run_window(
 ) -> anyhow::Result<WindowMetrics> {
     let (plan, layout) = (cluster.plan, cluster.layout);
     let watching = load.can_stop();
-    unless_ended(load.window_start(), cluster, watching).await?;
-    let start = tokio::time::Instant::now();
     // Other machines are not seen from here.
     let directories = match plan.inventory {
         // Whoever asks a disk whose power is failing waits for it, and it for us.
@@ -226,7 +224,10 @@ async fn run_window(
         None => layout.replica_directories(),
         Some(_) => Vec::new(),
     };
-    *watch = Some(Watch::start(directories));
+    let start_watch = Watch::prepare(directories);
+    unless_ended(load.window_start(), cluster, watching).await?;
+    let start = tokio::time::Instant::now();
+    *watch = Some(start_watch());
     let mut counters = WindowCounters::default();
     counters.begin(&cluster.statuses(&cluster.ids()).await?);
     let began = MachineTime::now().filter(|_| plan.inventory.is_none());

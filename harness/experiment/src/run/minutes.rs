@@ -31,11 +31,18 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// The first minute begins now.
-    pub fn start(directories: Vec<(ReplicaId, PathBuf)>) -> Watch {
-        let samples = Arc::new(Mutex::new(Samples::new()));
-        let task = tokio::spawn(follow(directories, Arc::clone(&samples)));
-        Watch { task, samples }
+    /// Finds the processes, which takes a core for milliseconds and would show in the tail of a short run. The first minute begins when
+    /// the returned function is called.
+    pub fn prepare(directories: Vec<(ReplicaId, PathBuf)>) -> impl FnOnce() -> Watch {
+        let mut ids = ProcessIds::new();
+        for (id, directory) in &directories {
+            look(*id, directory, &mut ids);
+        }
+        || {
+            let samples = Arc::new(Mutex::new(Samples::new()));
+            let task = tokio::spawn(follow(directories, ids, Arc::clone(&samples)));
+            Watch { task, samples }
+        }
     }
 
     /// The minutes of `load` with what the replicas took meanwhile.
@@ -57,10 +64,13 @@ impl Drop for Watch {
     }
 }
 
-async fn follow(directories: Vec<(ReplicaId, PathBuf)>, samples: Arc<Mutex<Samples>>) {
+async fn follow(
+    directories: Vec<(ReplicaId, PathBuf)>,
+    mut ids: ProcessIds,
+    samples: Arc<Mutex<Samples>>,
+) {
     let started = Instant::now();
     let mut ticks = tokio::time::interval(SAMPLE_EVERY);
-    let mut ids = ProcessIds::new();
     loop {
         ticks.tick().await;
         let minute = (started.elapsed().as_secs() / SECONDS_PER_MINUTE) as usize;
