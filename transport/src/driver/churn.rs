@@ -3,7 +3,8 @@
 //! A crowd that returns is let in as fast as possible, because it is over soon. One that keeps coming would take the loop from the
 //! clients that stay for as long as it likes, so its handshakes are spread out.
 //!
-//! The two look alike at first. So unless there is a reason for a crowd, its first handshakes are spread out a little.
+//! The two look alike at first. So unless there is a reason for a crowd, its first handshakes are spread out a little, and if
+//! most of these clients leave at once, that settles it.
 //!
 //! A network that causes this by itself is an *offender*. While callers flood the queue, those of an offender come last, and rarely.
 
@@ -43,8 +44,10 @@ pub struct Churn {
     /// Until when handshakes are spread out.
     until: Instant,
     next_at: Instant,
-    /// The handshakes of the current crowd, and until when further ones belong to it.
+    /// The handshakes of the current crowd, how many of its clients have left, and the time in which handshakes belong to it.
     crowd: u32,
+    crowd_left: u32,
+    crowd_from: Instant,
     crowd_until: Instant,
     /// Each with the time until which it is one.
     offenders: HashMap<IpAddr, Instant>,
@@ -61,14 +64,22 @@ impl Churn {
             next_at: now,
             // A replica that starts expects one.
             crowd: TRIAL.end,
+            crowd_left: 0,
+            crowd_from: now,
             crowd_until: now + PERIOD,
             offenders: HashMap::new(),
             next_offender_at: now,
         }
     }
 
-    /// A client has left that was let in at `since`.
-    pub fn note_left(&mut self, address: SocketAddr, since: Instant, now: Instant) {
+    /// A client has left that was let in at `since`, while callers flood the queue or not.
+    pub fn note_left(
+        &mut self,
+        address: SocketAddr,
+        since: Instant,
+        now: Instant,
+        is_flooded: bool,
+    ) {
         if now >= since + PERIOD {
             return;
         }
@@ -82,18 +93,30 @@ impl Churn {
         if self.short >= SHORT_MAX {
             self.until = until;
         }
+        self.crowd_left = self
+            .crowd_left
+            .saturating_add(u32::from(since >= self.crowd_from));
+        let short_min = match is_flooded && self.is_crowd_leaving() {
+            true => OFFENDER_SHORT_MIN,
+            false => SHORT_MAX,
+        };
         self.offenders.retain(|_, until| now < *until);
         let from = network(address.ip());
         let short = self.short_of.entry(from).or_default();
         *short += 1;
         let is_offender = match self.offenders.contains_key(&from) {
             true => *short >= OFFENDER_SHORT_MIN,
-            false => *short >= SHORT_MAX && self.offenders.len() < OFFENDERS_MAX,
+            false => *short >= short_min && self.offenders.len() < OFFENDERS_MAX,
         };
         if is_offender {
             self.offenders.insert(from, until);
             self.until = until;
         }
+    }
+
+    /// Whether three quarters of an unexpected crowd's first clients are gone again.
+    fn is_crowd_leaving(&self) -> bool {
+        TRIAL.contains(&self.crowd) && self.crowd_left >= self.crowd - self.crowd / 4
     }
 
     pub fn is_offender(&self, address: SocketAddr, now: Instant) -> bool {
@@ -119,7 +142,7 @@ impl Churn {
 
     pub fn note_handshake(&mut self, now: Instant) {
         if now >= self.crowd_until {
-            self.crowd = 0;
+            (self.crowd, self.crowd_left, self.crowd_from) = (0, 0, now);
         }
         self.crowd = self.crowd.saturating_add(1);
         self.crowd_until = self.crowd_until.max(now + CROWD_GAP);
@@ -149,7 +172,7 @@ mod tests {
         let mut offenders_after = |periods: u32, short: [u32; 6]| {
             let now = now + periods * PERIOD;
             for (each, count) in (0..).zip(short) {
-                (0..count).for_each(|_| churn.note_left(host(each), now, now));
+                (0..count).for_each(|_| churn.note_left(host(each), now, now, true));
             }
             Vec::from_iter((0..6).filter(|each| churn.is_offender(host(*each), now)))
         };

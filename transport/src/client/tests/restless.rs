@@ -39,7 +39,7 @@ fn clients_that_come_and_go_delay_a_request_of_others_by_one_handshake() {
         }
     });
     let begun = world.counters.handshakes_begun.get() - begun;
-    assert!(begun > RESTLESS as u64, "only {begun} handshakes");
+    assert!(begun > RESTLESS as u64 / 2, "only {begun} handshakes");
     let allowed = alone + HANDSHAKE * 5 / 4;
     assert!(beside < allowed, "{alone:?} alone, and {beside:?}");
 }
@@ -66,8 +66,10 @@ fn clients_that_keep_coming_get_a_part_of_the_time_and_only_as_long_as_they_do()
     let is_few = |handshakes| (8..=30).contains(&handshakes);
     assert!(spread.into_iter().all(is_few), "{spread:?} in a second");
     handshakes_in(6 * second, false);
-    let again = handshakes_in(second / 5, true);
-    assert!(again > 30, "{again} in a fifth of a second");
+    let since = world.now;
+    (0..CLIENTS).for_each(|at| world.clients.call_again(at));
+    let took = world.until_connected(CLIENTS) - since;
+    assert!(took < second / 2, "a crowd that stays needs {took:?}");
 }
 
 #[test]
@@ -92,6 +94,21 @@ fn a_crowd_begins_slowly_unless_the_leader_has_changed() {
         expected.0 >= 40 && unexpected.0 <= 20 && delay < Duration::from_millis(150),
         "{expected:?} and {unexpected:?}"
     );
+}
+
+#[test]
+fn a_storm_is_recognised_by_its_first_dozen_handshakes() {
+    const CLIENTS: usize = 100;
+    let mut world = World::new(CLIENTS, Duration::from_micros(50));
+    let calm_until = world.until_connected(CLIENTS) + Duration::from_secs(3);
+    world.run_until(|world| world.now >= calm_until);
+    let (since, before) = (world.now, world.counters.handshakes_begun.get());
+    world.run_until(|world| {
+        (0..CLIENTS).for_each(|at| world.clients.call_again(at));
+        world.now >= since + Duration::from_millis(200)
+    });
+    let begun = world.counters.handshakes_begun.get() - before;
+    assert!((7..=14).contains(&begun), "{begun} handshakes");
 }
 
 fn announce_leader(world: &mut World, round: u64) {

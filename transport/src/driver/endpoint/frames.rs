@@ -124,7 +124,9 @@ impl Endpoint {
             | End::Withdrawn
             | End::Unanswered => {}
         }
-        self.churn.note_left(address, client.since, self.now);
+        let is_flooded = self.waiting.is_flooded(self.now);
+        self.churn
+            .note_left(address, client.since, self.now, is_flooded);
         self.clients.remove(client.id, client.granted_bytes);
         self.arrivals.push_client_gone(client.id);
     }
