@@ -8,7 +8,6 @@ use synod_simulator::world::World;
 
 use scenario::{MS, leader};
 
-const CLIENTS: usize = 1_000;
 /// The replicas have just begun, on a machine that the clients keep busy as well. So the last clients wait much longer than
 /// an attempt takes by default.
 const HANDSHAKE_MS: u64 = 3;
@@ -17,11 +16,21 @@ const HANDSHAKE_MS: u64 = 3;
 /// have given up.
 #[test]
 fn a_thousand_clients_return_in_the_time_that_their_handshakes_take() {
+    all_return(1_000, HANDSHAKE_MS);
+}
+
+/// A short queue can take too long as well. Seed 3088 found that.
+#[test]
+fn a_few_clients_do_not_give_up_on_a_replica_that_is_very_slow() {
+    all_return(12, 200);
+}
+
+fn all_return(clients: usize, handshake_ms: u64) {
     let mut plan = Plan::calm(3, 1);
     plan.datagram_bytes = Some(1_452);
     plan.callers = Some(CallerPlan {
-        clients: CLIENTS,
-        handshake_ns: HANDSHAKE_MS * MS,
+        clients,
+        handshake_ns: handshake_ms * MS,
     });
     let mut world = World::new(plan);
     let returned = (|| {
@@ -30,10 +39,10 @@ fn a_thousand_clients_return_in_the_time_that_their_handshakes_take() {
             world.crash(replica);
             world.start(replica);
         }
-        world.call(CLIENTS, called);
+        world.call(clients, called);
         // Peers overtake the clients.
         leader(&mut world)?;
-        let longest_ms = CLIENTS as u64 * HANDSHAKE_MS * 3 / 2;
+        let longest_ms = clients as u64 * handshake_ms * 3 / 2;
         world.run_until(longest_ms, "connection for each client", |world| {
             world.callers_waiting() == 0
         })

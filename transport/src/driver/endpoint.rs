@@ -65,6 +65,8 @@ pub struct Endpoint {
     limiter: Arc<HandshakeLimiter>,
     /// Callers waiting for a decision. QUIC limits their number.
     callers: VecDeque<Incoming>,
+    /// When there last were none.
+    callers_since: Instant,
     /// Those that have proved their address and found no place.
     waiting: CallerQueue,
     /// Whether the last turn began a handshake with a peer.
@@ -162,6 +164,7 @@ impl Endpoint {
                 diallers.into_iter(),
             )),
             callers: VecDeque::new(),
+            callers_since: now,
             waiting: CallerQueue::default(),
             was_turn_of_peer: false,
             churn: Churn::new(now),

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quinn_proto::{ConnectionHandle, Incoming, ServerConfig};
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
@@ -13,7 +13,7 @@ use crate::driver::connections::{Connection, Stage};
 use crate::driver::end::End;
 use crate::driver::fragmentation::Fragmentation;
 use crate::endpoint;
-use crate::handshake::HandshakeError;
+use crate::handshake::{HANDSHAKE_MS, HandshakeError};
 use crate::handshake_limiter::{HandshakeRequest, Verdict};
 use crate::identity::replica_name;
 use crate::paths::Discovery;
@@ -23,6 +23,8 @@ use crate::version::Role;
 /// The number of refusals per turn. A handshake takes about a millisecond of the thread that also runs the engine, and a
 /// refusal about a hundredth of that, so a turn has a single handshake or this many refusals.
 const REFUSALS_IN_A_TURN: usize = 16;
+/// How long callers may hear nothing, well within the time after which they give up.
+const SILENCE_MAX: Duration = Duration::from_millis(HANDSHAKE_MS / 10);
 
 /// Callers from the addresses of peers that overtake others. These addresses may be forged, so the others have their turn as
 /// well.
@@ -32,6 +34,9 @@ const _: () = assert!(OVERTAKING_MAX < REFUSALS_IN_A_TURN);
 impl Endpoint {
     /// Somebody wants to connect. Without its peers, a replica is of no use to clients, so peers come first.
     pub(super) fn note_caller(&mut self, incoming: Incoming) {
+        if self.callers.is_empty() {
+            self.callers_since = self.now;
+        }
         let peers = match self.is_peer(&incoming) {
             true => self.peers_ahead(),
             false => OVERTAKING_MAX,
@@ -48,6 +53,11 @@ impl Endpoint {
 
     fn is_of_offender(&self, caller: &Incoming) -> bool {
         self.churn.is_offender(caller.remote_address(), self.now) && !self.is_peer(caller)
+    }
+
+    /// Whether many callers wait for an answer, or some have done so for long.
+    fn has_backlog(&self) -> bool {
+        self.callers.len() >= REFUSALS_IN_A_TURN || self.now >= self.callers_since + SILENCE_MAX
     }
 
     /// The number of peers that wait before all other callers.
@@ -79,7 +89,7 @@ impl Endpoint {
                 false if is_held => Verdict::Prove,
                 // It hears at once that somebody is here, and waits for its turn. Otherwise it would give up, and the replica
                 // would work for those that have given up.
-                false if self.callers.len() >= REFUSALS_IN_A_TURN => Verdict::Prove,
+                false if self.has_backlog() => Verdict::Prove,
                 true | false => self.decide(&incoming),
             };
             if self.answer(incoming, verdict) {
