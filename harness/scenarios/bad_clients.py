@@ -19,7 +19,7 @@ def bad_clients_at_peak(runs):
 
 
 def storm_onset(runs):
-    """A replica needs some dozens of handshakes to tell a storm from a crowd that stays. In a short run, those decide the p99."""
+    """A replica needs about ten handshakes to tell a storm from a crowd that stays. In a short run, those decide the p99."""
     return disturbance(runs, LIGHT, 3, ["connect-storm"])
 
 

@@ -2,22 +2,28 @@
 
 import functools
 import json
+import math
 import pathlib
 import statistics
 import subprocess
 import sys
+import time
 
 SYNOD = ("synod", "quic")
 TCP = ("raft-rs", "tcp")
 # A run that takes so much longer than its load has failed.
 SPARE_S = 600
+# A run that the hypervisor has disturbed is repeated for so long at most.
+REPEAT_S = 40
 
 
 class Runs:
     """Runs `synod run` and returns what it measured."""
 
-    def __init__(self, arguments):
+    def __init__(self, arguments, stolen_max=math.inf):
         self.arguments = arguments
+        self.stolen_max = stolen_max
+        self.discarded = 0
         self.failures = []
         self.last = None
         # The cores that the hypervisor took from each run.
@@ -42,13 +48,22 @@ class Runs:
         command = ["run", "--system", system, *(["--transport", transport] if transport else []), "--warmup", warmup, *flags]
         if self.arguments.programs and subject != SYNOD:
             command += ["--programs", self.arguments.programs]
-        result = self.call(command, seconds)
-        self.failures += result["problems"]
-        if use := result.get("machine_use"):
-            self.stolen.append(use["stolen_cores"])
+        result = self.least_disturbed(command, seconds)
+        if result.get("machine_use"):
+            self.stolen.append(stolen(result))
         # A run that is confined to one core names another machine than the rest of its table.
         self.last = self.last if self.prefix else result
         return result
+
+    def least_disturbed(self, command, seconds):
+        """Only the hypervisor's share decides which attempt counts, never its figures. The problems of all attempts are kept."""
+        until = time.monotonic() + REPEAT_S
+        attempts = [self.call(command, seconds)]
+        while stolen(attempts[-1]) > self.stolen_max and time.monotonic() < until:
+            attempts.append(self.call(command, seconds))
+        self.failures += [problem for attempt in attempts for problem in attempt["problems"]]
+        self.discarded += len(attempts) - 1
+        return min(attempts, key=stolen)
 
     def several(self, flags, subjects=(SYNOD,), **times):
         """A list of results for each subject."""
@@ -75,6 +90,10 @@ def median(results, figure):
 def summary(values):
     values = sorted(round(value, 2) for value in values)
     return {"value": round(statistics.median(values), 3), "range": [values[0], values[-1]]}
+
+
+def stolen(result):
+    return (result.get("machine_use") or {}).get("stolen_cores", 0)
 
 
 def throughput(result):

@@ -335,23 +335,26 @@ def held(runs):
 def returns(runs):
     """The time until throughput and p99 are back at 90 %. A run in which they never were counts with its whole length."""
 
-    def seconds(target, clients, fault, away=0):
-        (results,) = runs.several([*own_connections(clients, 8192), "--fault", fault], seconds=13, warmup=1)
-        times = summary(result["faults"][0].get("recovered_after_ms", 10_000) / 1000 - away for result in results)
-        return {**times, **at_most(target, times["value"])} if target else times
+    def seconds(clients, fault, prefix=()):
+        runs.prefix = prefix
+        result = runs.run([*own_connections(clients, 8192), "--fault", fault], seconds=13, warmup=1)
+        away = 1 if fault == kill_all else 0
+        return result["faults"][0].get("recovered_after_ms", 10_000) / 1000 - away
 
-    figures = {
+    kill_all = "kill all at 5s for 1s"
+    one_core = ["taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
+    cases = [
         # A machine that has become a tenth slower by itself is not back either.
-        "control: a harmless fault, s": seconds(None, 256, "slow-clients follower at 5s for 300ms"),
-        "kill leader, 256 clients, s": seconds(0.5, 256, "kill leader at 5s for 7500ms"),
+        ("control: a harmless fault, s", None, (256, "slow-clients follower at 5s for 300ms")),
+        ("kill leader, 256 clients, s", 0.5, (256, "kill leader at 5s for 7500ms")),
         # It then catches up on the same cores and the same disk.
-        "the same, if it returns after 1 s": seconds(0.5, 256, "kill leader at 5s"),
-        "kill all, 256 clients, s": seconds(1.5, 256, "kill all at 5s for 1s", away=1),
-        "kill all, 1,000 clients, s": seconds(3, 1000, "kill all at 5s for 1s", away=1),
-    }
-    runs.prefix = ["taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
-    figures["kill all, 256 clients, one core, s"] = seconds(3, 256, "kill all at 5s for 1s", away=1)
-    return figures
+        ("the same, if it returns after 1 s", 0.5, (256, "kill leader at 5s")),
+        ("kill all, 256 clients, s", 1.5, (256, kill_all)),
+        ("kill all, 1,000 clients, s", 3, (1000, kill_all)),
+        ("kill all, 256 clients, one core, s", 3, (256, kill_all, one_core)),
+    ]
+    found = map(summary, runs.in_turns([functools.partial(seconds, *how) for _, _, how in cases]))
+    return {name: {**times, **at_most(target, times["value"])} if target else times for (name, target, _), times in zip(cases, found)}
 
 
 # Name, what it is, minutes, and how it is measured.
@@ -406,11 +409,13 @@ def table(report):
 
 def measure(name, title, way, arguments):
     print(f"{name}: {title}", file=sys.stderr, flush=True)
-    runs = Runs(arguments)
+    runs = Runs(arguments, arguments.stolen_max)
     figures = way(runs)
     if runs.stolen:
         # A busy host can hide a miss as well as cause one.
         figures["cores that the hypervisor took"] = summary(runs.stolen)
+    if runs.discarded:
+        figures["disturbed runs that were repeated"] = {"value": runs.discarded}
     last = runs.last
     return {
         "name": name,
@@ -438,6 +443,8 @@ def parse():
     parser.add_argument("--only", metavar="ROWS", help="rows to measure, separated by commas")
     parser.add_argument("--list", action="store_true", help="list the rows and end")
     parser.add_argument("--repeat", type=int, default=5, help="interleaved runs of each system [default: 5]")
+    repeats = "repeat a run for a while if a hypervisor took more from it, such as 0.02 [default: every run counts]"
+    parser.add_argument("--stolen-max", metavar="CORES", type=float, default=float("inf"), help=repeats)
     parser.add_argument("--synod", default="target/release/synod", help="the program to measure [default: target/release/synod]")
     parser.add_argument("--programs", help="folder with the baselines [default: they are built]")
     parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("results/targets"), help="[default: results/targets]")
