@@ -51,6 +51,36 @@ fn on_both_backends(test: impl Fn(Config)) {
     });
 }
 
+/// Filling the page cache takes longer than the disk does. Through the cache, the second replay would read nothing from the device.
+#[test]
+fn a_replay_bypasses_the_page_cache_where_writes_do() {
+    let read_bytes = || {
+        let account = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+        let mut lines = account.lines();
+        lines.find_map(|line| line.strip_prefix("read_bytes: ")?.parse::<u64>().ok())
+    };
+    let directory = directory();
+    let config = config(directory.path(), BackendChoice::Auto);
+    init(&config).unwrap();
+    let (mut wal, report, _) = reopen(&config);
+    let mut history = History::default();
+    for slot in 1..=100 {
+        history.append(&mut wal, accepted(slot, 2_000));
+    }
+    wal.submit();
+    settle(&mut wal, history.last());
+    drop(wal);
+    let [first, second] = [(); 2].map(|()| {
+        let before = read_bytes().unwrap_or(0);
+        reopen(&config);
+        read_bytes().unwrap_or(0) - before
+    });
+    assert!(
+        !report.backend.contains("O_DIRECT") || second >= first / 2,
+        "{first} bytes, then {second}"
+    );
+}
+
 #[test]
 fn what_was_appended_is_there_after_reopening() {
     on_both_backends(|config| {
