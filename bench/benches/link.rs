@@ -67,8 +67,8 @@ impl Pair {
         while received < count {
             self.inbox.notified().await;
             self.inbox.drain(&mut self.arrivals);
-            received += self.arrivals.len();
-            self.arrivals.clear();
+            let is_frame = |arrival: &Arrival| matches!(arrival, Arrival::Peer { .. });
+            received += self.arrivals.drain(..).filter(is_frame).count();
         }
     }
 }

@@ -288,6 +288,10 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             Arrival::PeerGone { peer } => {
                 self.replica.step(now, Input::PeerGone(peer), &mut self.out);
             }
+            Arrival::LinkReady { peer } => {
+                self.replica
+                    .step(now, Input::LinkReady(peer), &mut self.out);
+            }
             Arrival::ClientNamed { client, owner } => self.admission.name_client(client, owner),
             Arrival::Client { client, .. } if self.is_expelled(client) => {}
             Arrival::Client { client, frame } => match ClientMessage::decode(frame) {

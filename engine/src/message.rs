@@ -61,6 +61,8 @@ pub enum Message {
     AskHeld(Ballot),
     /// An acceptor's answer to that.
     Held(Held),
+    /// An acceptor has dropped values, and can take them now.
+    Missing(Missing),
 }
 
 /// Phase 1a, once per leader, over every slot above `commit_index`.
@@ -155,6 +157,15 @@ pub struct Held {
     pub through: Slot,
     /// See [`Heartbeat::member_since`].
     pub member_since: Slot,
+}
+
+/// The acceptor has dropped an Accept, and will drop all later ones until it gets the slot `from`. This acknowledges nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Missing {
+    /// The ballot of that Accept.
+    pub ballot: Ballot,
+    /// The first slot to send again.
+    pub from: Slot,
 }
 
 /// Sent by every replica to every other one on the control lane. It never waits for data or for the disk.

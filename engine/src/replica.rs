@@ -14,6 +14,7 @@ mod read_index;
 mod readmission;
 mod repair;
 mod replay;
+mod retransmission;
 mod snapshots;
 mod succession;
 mod voters;
@@ -145,6 +146,7 @@ impl Replica {
             Input::DownloadFailed => self.on_download_failed(now, out),
             Input::HandOver(to) => self.begin_handover(now, to),
             Input::PeerGone(peer) => self.on_peer_gone(now, peer),
+            Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
             Input::Paused { gap_ns } => self.on_pause(gap_ns),
             Input::Deadline => self.on_deadline(now, out),
         }
@@ -182,6 +184,7 @@ impl Replica {
         self.propose_batches(now, out);
         self.settle_voters(now, out);
         self.serve_lagging(now, out);
+        self.report_missing(out);
         self.settle_held(out);
         self.ask_for_read_index(now, out);
         self.ask_for_confirmation(now, out);
@@ -328,6 +331,7 @@ impl Replica {
             Message::ReadIndex(read_index) => self.on_read_index(now, read_index, out),
             Message::AskHeld(ballot) => self.on_ask_held(from, ballot, out),
             Message::Held(held) => self.on_held(from, held),
+            Message::Missing(missing) => self.on_missing(now, from, missing),
         }
     }
 

@@ -161,6 +161,12 @@ pub enum Arrival {
         /// The peer.
         peer: ReplicaId,
     },
+    /// A link takes frames again after it may have lost some: it has a new connection, or its queue of values was full and is empty
+    /// now. This precedes the frames of a new connection.
+    LinkReady {
+        /// The peer.
+        peer: ReplicaId,
+    },
     /// A frame from a client.
     Client {
         /// The sender.

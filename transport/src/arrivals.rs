@@ -30,6 +30,8 @@ pub struct Arrivals {
     client_bytes: usize,
     /// Peers whose processes seem to have ended since the last turn.
     peers_gone: ReplicaSet,
+    /// Peers whose links have become ready since the last turn.
+    links_ready: ReplicaSet,
     /// Clients that have disconnected since the last turn. The engine need not process their frames.
     gone: HashSet<ClientId>,
     /// How often everything was taken.
@@ -68,6 +70,7 @@ impl Arrivals {
             peer_bytes: 0,
             client_bytes: 0,
             peers_gone: ReplicaSet::EMPTY,
+            links_ready: ReplicaSet::EMPTY,
             gone: HashSet::new(),
             drains: 0,
         }
@@ -75,6 +78,8 @@ impl Arrivals {
 
     /// Moves everything to `arrivals`, control frames first. Frames of one lane or one client stay in order.
     pub fn drain(&mut self, arrivals: &mut Vec<Arrival>) {
+        let links_ready = std::mem::replace(&mut self.links_ready, ReplicaSet::EMPTY);
+        arrivals.extend(links_ready.iter().map(|peer| Arrival::LinkReady { peer }));
         arrivals.append(&mut self.control);
         self.skip_gone();
         arrivals.append(&mut self.rest);
@@ -87,7 +92,10 @@ impl Arrivals {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.control.is_empty() && self.rest.is_empty() && self.peers_gone.is_empty()
+        self.control.is_empty()
+            && self.rest.is_empty()
+            && self.peers_gone.is_empty()
+            && self.links_ready.is_empty()
     }
 
     /// Whether there is room for frames from this lane. Control has a separate limit, so it never waits for data.
@@ -164,6 +172,11 @@ impl Arrivals {
         self.peers_gone.insert(peer);
     }
 
+    /// Adds a link that takes frames again. It precedes all frames of the turn.
+    pub fn push_link_ready(&mut self, peer: ReplicaId) {
+        self.links_ready.insert(peer);
+    }
+
     /// Adds the owner of a client, which precedes its first frame. Never refused, like its end.
     pub fn push_client_named(&mut self, client: ClientId, owner: Owner) {
         self.rest.push(Arrival::ClientNamed { client, owner });
@@ -184,6 +197,7 @@ impl Arrivals {
             Arrival::Client { client, .. } => !gone.contains(client),
             Arrival::Peer { .. }
             | Arrival::PeerGone { .. }
+            | Arrival::LinkReady { .. }
             | Arrival::ClientNamed { .. }
             | Arrival::ClientGone { .. } => true,
         });

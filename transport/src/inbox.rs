@@ -106,6 +106,12 @@ impl InboxShared {
         self.news.notify_one();
     }
 
+    /// Adds a link that takes frames again.
+    pub fn push_link_ready(&self, peer: ReplicaId) {
+        self.lock().arrivals.push_link_ready(peer);
+        self.news.notify_one();
+    }
+
     /// Adds the owner of a client, which precedes its first frame.
     pub fn push_client_named(&self, client: ClientId, owner: Owner) {
         self.lock().arrivals.push_client_named(client, owner);

@@ -134,6 +134,7 @@ impl Link {
         );
         let connection = peer.connection;
         let up = self.attach(connection.clone(), &peer.terms);
+        self.inbox.push_link_ready(self.peer);
         let mut tasks = JoinSet::new();
         for ((lane, stream), queue) in Lane::ALL.into_iter().zip(peer.lanes).zip(&up.lanes) {
             let (link, queue) = (Arc::clone(self), Arc::clone(queue));
@@ -197,7 +198,12 @@ impl Link {
     }
 
     async fn write(&self, lane: Lane, mut stream: SendStream, queue: &OutQueue) {
-        let error = queue.write_to(&mut stream, |_| ()).await;
+        let written = |rest| {
+            if lane == Lane::Data && rest == 0 && queue.take_dropped() {
+                self.inbox.push_link_ready(self.peer);
+            }
+        };
+        let error = queue.write_to(&mut stream, written).await;
         tracing::debug!(
             "writing lane {lane:?} to replica {} ended: {error}",
             self.peer.0

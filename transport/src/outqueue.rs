@@ -28,6 +28,8 @@ struct State {
     frames: u64,
     /// Something was added of which the writer has not been notified.
     dirty: bool,
+    /// A frame has found no room since somebody last asked.
+    has_dropped: bool,
     closed: bool,
 }
 
@@ -66,6 +68,7 @@ impl OutQueue {
             return Pushed::Closed;
         }
         if state.bytes > 0 && state.bytes + bytes > self.bytes_max {
+            state.has_dropped = true;
             return Pushed::Full;
         }
         state.bytes += bytes;
@@ -88,6 +91,11 @@ impl OutQueue {
 
     pub fn bytes(&self) -> usize {
         self.lock().bytes
+    }
+
+    /// Whether a frame has found no room since the last call.
+    pub fn take_dropped(&self) -> bool {
+        std::mem::take(&mut self.lock().has_dropped)
     }
 
     /// Closes the queue and returns the number of frames that were not written.

@@ -16,14 +16,22 @@ pub const PROTOCOL_VERSION: u16 = SPOKEN[0].version.0;
 pub const PROTOCOL_VERSION_MIN: u16 = SPOKEN[SPOKEN.len() - 1].version.0;
 
 /// The newest first.
-const SPOKEN: [Spoken; 2] = [
+const SPOKEN: [Spoken; 3] = [
+    // Acceptors say what they are missing.
+    Spoken {
+        version: Version(19),
+        replica: b"synod-replica/19",
+        client: b"synod-client/19",
+        peer_kind_max: u8::MAX,
+        client_kind_max: u8::MAX,
+    },
     // Acknowledgements before commands are durable.
     Spoken {
         version: Version(18),
         replica: b"synod-replica/18",
         client: b"synod-client/18",
-        peer_kind_max: u8::MAX,
-        client_kind_max: u8::MAX,
+        peer_kind_max: 19,
+        client_kind_max: 10,
     },
     Spoken {
         version: Version(17),
@@ -35,7 +43,7 @@ const SPOKEN: [Spoken; 2] = [
 ];
 
 const _: () = assert!(
-    peer::KIND_MAX == 19 && client::CLIENT_KIND_MAX == 10,
+    peer::KIND_MAX == 20 && client::CLIENT_KIND_MAX == 10,
     "a new kind of message needs a new version, and the one before gets these numbers"
 );
 

@@ -53,7 +53,8 @@ impl Lone {
                     }
                     Arrival::ClientNamed { .. }
                     | Arrival::Peer { .. }
-                    | Arrival::PeerGone { .. } => {}
+                    | Arrival::PeerGone { .. }
+                    | Arrival::LinkReady { .. } => {}
                 }
             }
             self.admission.end_turn(Time(0), 0, &self.sessions);

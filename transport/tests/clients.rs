@@ -87,7 +87,8 @@ impl Echo {
                     }
                     Arrival::ClientNamed { .. }
                     | Arrival::Peer { .. }
-                    | Arrival::PeerGone { .. } => {}
+                    | Arrival::PeerGone { .. }
+                    | Arrival::LinkReady { .. } => {}
                 }
             }
             self.network.flush();

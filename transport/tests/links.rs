@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::{Cluster, counter, frame, linked, number, reach, receive, until};
+use crate::common::{Cluster, Inbox, counter, frame, linked, number, reach, receive, until};
 use synod_engine::ids::ReplicaId;
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::wire::Lane;
@@ -170,6 +170,7 @@ async fn control_overtakes_data_and_bulk_that_stand_still() {
 
     let mut arrivals = Vec::new();
     inbox.drain(&mut arrivals);
+    assert_eq!(arrivals.remove(0), Arrival::LinkReady { peer: ONE });
     assert!(
         matches!(&arrivals[0], Arrival::Peer { frame, .. } if number(frame) == 7),
         "control comes first out of the inbox too"
@@ -188,9 +189,9 @@ async fn a_full_queue_drops_and_counts() {
         data_queue_bytes_max: 1_000_000,
         ..Limits::default()
     };
-    let (mut one, _inbox_one) = cluster.start_with(1, limits).expect("it starts");
+    let (mut one, mut inbox_one) = cluster.start_with(1, limits).expect("it starts");
     let (_two, mut inbox) = cluster.start(2);
-    linked(&one, 1).await;
+    link_ready(&mut inbox_one, TWO).await;
     // No task runs in between, so nothing leaves the queue.
     for number in 0..20 {
         one.send(TWO, Lane::Data, frame(number, 99_980));
@@ -204,6 +205,18 @@ async fn a_full_queue_drops_and_counts() {
     for (expected, arrival) in (0..).zip(&arrivals) {
         assert!(matches!(arrival, Arrival::Peer { frame, .. } if number(frame) == expected));
     }
+    link_ready(&mut inbox_one, TWO).await;
+}
+
+/// Waits until the engine would be told that it can send again, and nothing else.
+async fn link_ready(inbox: &mut Inbox, peer: ReplicaId) {
+    let mut arrivals = Vec::new();
+    until("the link is ready", || {
+        inbox.drain(&mut arrivals);
+        !arrivals.is_empty()
+    })
+    .await;
+    assert_eq!(arrivals, [Arrival::LinkReady { peer }]);
 }
 
 #[tokio::test]

@@ -101,8 +101,10 @@ crate::define_metrics! {
     PROPOSALS: Counter, Slots;
     /// Proposed values without a command, with which a new leader completes the log.
     NO_OPS: Counter, Slots;
-    /// Accept messages that the leader sent again because there was no answer.
+    /// Accept messages that the leader sent again because they were lost or got no answer.
     ACCEPTS_RESENT: Counter, Messages;
+    /// Times that this acceptor asked its leader for values that it had dropped or never received.
+    GAPS_REPORTED: Counter, Times;
     /// Times that withheld values were sent on their own, because one was overdue or no other one followed.
     THRIFT_TIMEOUTS: Counter, Times;
 

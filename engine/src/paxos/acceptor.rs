@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crate::config::Config;
 use crate::ids::{Ballot, Incarnation, Lsn, ReplicaId, Slot};
-use crate::message::{Accept, Accepted, Granted, Message, Promise};
+use crate::message::{Accept, Accepted, Granted, Message, Missing, Promise};
 use crate::paxos::slots::Slots;
 
 #[derive(Clone, Debug)]
@@ -19,11 +19,20 @@ pub struct Acceptor {
     received: Slot,
     /// The durable part of `received`.
     acknowledged: Slot,
+    gap: Gap,
     /// Slots below this one were trimmed from the WAL. They were chosen.
     trim_floor: Slot,
     /// Replies waiting for the disk, in the order of their records.
     held: VecDeque<HeldReply>,
     pub counters: Counters,
+}
+
+/// Whether values of the ballot `accepting` were dropped since one was accepted, and whether their leader was told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Gap {
+    None,
+    Unreported,
+    Reported,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,6 +122,7 @@ impl Acceptor {
             accepting: Ballot::ZERO,
             received: Slot::ZERO,
             acknowledged: Slot::ZERO,
+            gap: Gap::None,
             trim_floor: Slot(1),
             held: VecDeque::new(),
             counters: Counters::default(),
@@ -183,10 +193,13 @@ impl Acceptor {
         }
         if accept.slot > self.received.next() {
             self.counters.accepts_out_of_order += 1;
+            self.note_gap();
             return AcceptVerdict::OutOfOrder;
         }
         if !ahead.disk_has_room {
             self.counters.accepts_without_room += 1;
+            // This may have been the answer to a report.
+            self.gap = Gap::Unreported;
             return AcceptVerdict::NoRoom;
         }
         // The exact count is only needed near the limit: values above this slot that former leaders left behind are
@@ -197,10 +210,30 @@ impl Acceptor {
         }
         if accept.slot.0 - slots.commit_index().0 > ahead.slots || bytes > ahead.bytes {
             self.counters.accepts_too_far_ahead += 1;
+            self.note_gap();
             return AcceptVerdict::TooFarAhead;
         }
         self.received = accept.slot;
+        self.gap = Gap::None;
         AcceptVerdict::Accept
+    }
+
+    /// Everything that was under way behind a lost value is dropped too. A report for each would have all of them sent as many times.
+    fn note_gap(&mut self) {
+        if self.gap == Gap::None {
+            self.gap = Gap::Unreported;
+        }
+    }
+
+    /// What the leader has to send again, once for each gap.
+    pub fn take_missing(&mut self, commit_index: Slot) -> Option<Missing> {
+        if self.gap != Gap::Unreported {
+            return None;
+        }
+        self.gap = Gap::Reported;
+        let ballot = self.accepting;
+        let from = self.received(ballot, commit_index).next();
+        Some(Missing { ballot, from })
     }
 
     /// Starts to count for a higher ballot. Values accepted earlier only count if they are known to be chosen.
@@ -209,6 +242,7 @@ impl Acceptor {
             self.accepting = ballot;
             self.received = commit_index;
             self.acknowledged = Slot::ZERO;
+            self.gap = Gap::None;
             self.hold_accepted(commit_index, after);
         } else {
             self.received = self.received.max(commit_index);

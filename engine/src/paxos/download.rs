@@ -155,6 +155,11 @@ impl Download {
         })
     }
 
+    /// Requests or parts may be lost, so [`Download::ask`] continues from the last part that has arrived.
+    pub fn rewind(&mut self) {
+        self.asked = self.received;
+    }
+
     /// When [`Download::ask`] is next due if nothing arrives.
     pub fn deadline(&self, retry_ns: u64) -> Time {
         if self.is_complete() {

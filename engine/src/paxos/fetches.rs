@@ -197,6 +197,17 @@ impl Fetches {
         }
     }
 
+    /// Requests to `source` or its answers may be lost, so those that are open are due again.
+    pub fn expire(&mut self, now: Time, source: ReplicaId) {
+        for range in self
+            .ranges
+            .iter_mut()
+            .filter(|range| range.source == source)
+        {
+            range.until = range.until.min(now);
+        }
+    }
+
     /// Answers that arrive from now on are too late.
     pub fn clear(&mut self) {
         self.ranges.clear();

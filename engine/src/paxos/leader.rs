@@ -294,6 +294,23 @@ impl Leader {
         }
     }
 
+    /// What was sent to a peer may be lost. It gets nothing more until a heartbeat shows where to continue.
+    pub fn pause_stream(&mut self, peer: ReplicaId) {
+        if let Some(peer) = self.peers.iter_mut().find(|p| p.replica == peer) {
+            peer.streaming = false;
+        }
+    }
+
+    /// Returns to a slot that a peer lacks, unless it has acknowledged it since or is about to get it anyway.
+    pub fn on_missing(&mut self, now: Time, peer: ReplicaId, from: Slot) {
+        if from > self.tally.through(peer)
+            && let Some(peer) = self.peers.iter_mut().find(|p| p.replica == peer)
+            && from < peer.next
+        {
+            peer.rewind(now, from);
+        }
+    }
+
     /// Compares what a peer reports with what it was sent. Resumes a paused stream, or returns to slots that were lost
     /// on the way.
     pub fn on_heartbeat(

@@ -92,6 +92,10 @@ impl Validator {
                 slot(*through)?;
                 slot(*member_since)
             }
+            Message::Missing(missing) => {
+                self.ballot_of(self.own, missing.ballot)?;
+                real_slot(missing.from)
+            }
             Message::Heartbeat(heartbeat) => self.heartbeat(from, heartbeat),
             Message::Prepare(prepare) => {
                 let Prepare {

@@ -168,7 +168,7 @@ impl Replica {
                     self.send(to, message, out);
                 }
             }
-            // The leader learns from the heartbeats that nothing arrives, and resends.
+            // What is missing is reported at the end of the turn.
             AcceptVerdict::OutOfOrder
             | AcceptVerdict::TooFarAhead
             | AcceptVerdict::NoRoom
@@ -336,7 +336,7 @@ impl Replica {
             .evict(bytes_max, slots_max, self.persist.durable());
     }
 
-    fn heartbeat_role(&self, now: Time) -> HeartbeatRole {
+    pub(super) fn heartbeat_role(&self, now: Time) -> HeartbeatRole {
         match &self.role {
             Role::Leader(leader) if leader.established(self.slots.commit_index()) => {
                 HeartbeatRole::Leader
@@ -354,11 +354,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn send_heartbeat(&mut self, now: Time, out: &mut Output) {
-        let role = self.heartbeat_role(now);
-        if !self.election.heartbeat_due(now, role, &self.config) {
-            return;
-        }
+    pub(super) fn heartbeat(&self, now: Time, role: HeartbeatRole) -> Heartbeat {
         let ballot = match (&self.role, self.election.live_leader(now, &self.config)) {
             (Role::Leader(leader), _) => leader.ballot,
             (Role::Candidate(candidate), _) => candidate.ballot,
@@ -366,7 +362,7 @@ impl Replica {
             (Role::Follower, None) => self.acceptor.promised(),
         };
         let commit_index = self.slots.commit_index();
-        let heartbeat = Heartbeat {
+        Heartbeat {
             ballot,
             role,
             member_since: self.acceptor.member_since(&self.slots),
@@ -376,7 +372,15 @@ impl Replica {
             stored: self.slots.stored(),
             unsynced_bytes: u32::try_from(self.persist.unsynced_bytes()).unwrap_or(u32::MAX),
             trim_floor: self.acceptor.trim_floor(),
-        };
+        }
+    }
+
+    pub(super) fn send_heartbeat(&mut self, now: Time, out: &mut Output) {
+        let role = self.heartbeat_role(now);
+        if !self.election.heartbeat_due(now, role, &self.config) {
+            return;
+        }
+        let heartbeat = self.heartbeat(now, role);
         out.broadcast(self.audience(now), Message::Heartbeat(heartbeat));
         self.repeat_confirmation(out);
         self.repeat_read_question(now, out);

@@ -71,6 +71,8 @@ pub enum Input {
     HandOver(ReplicaId),
     /// The process of this peer is said to have ended. Nothing relies on that: a leader that is still heard stays.
     PeerGone(ReplicaId),
+    /// Messages to or from this peer may have been lost, and its link takes them again.
+    LinkReady(ReplicaId),
     /// This process was suspended until now.
     Paused {
         /// For how many nanoseconds.

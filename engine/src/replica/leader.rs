@@ -1,7 +1,7 @@
 //! The replica as proposer: candidacy, Phase 1, and proposals.
 
 use crate::entry::VoterChange;
-use crate::ids::{Ballot, ReplicaId, Slot, Time};
+use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Accept, Accepted, Confirmation, Message, Prepare, Promise, Reject, Value};
 use crate::output::{LeaderEnd, Output};
 use crate::paxos::candidate::{Candidate, Phase1};
@@ -107,6 +107,14 @@ impl Replica {
         // Not with every heartbeat: a promise contains everything open, and repeated ones would queue up on a slow
         // connection.
         candidate.ask_at = now.plus(self.config.timers.retransmit_ns);
+        self.send_prepare(peers, out);
+    }
+
+    /// Sends the Prepare to those of `peers` that have not answered.
+    pub(super) fn send_prepare(&self, peers: ReplicaSet, out: &mut Output) {
+        let Role::Candidate(candidate) = &self.role else {
+            return;
+        };
         let prepare = Prepare {
             ballot: candidate.ballot,
             commit_index: self.slots.commit_index(),

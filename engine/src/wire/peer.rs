@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot};
 use crate::message::{
     Accept, Accepted, AcceptedValue, Chosen, Confirmation, Confirmed, Fetch, FetchSnapshot,
-    Granted, Heartbeat, HeartbeatRole, Held, Known, Message, Prepare, Promise, ReadIndex,
+    Granted, Heartbeat, HeartbeatRole, Held, Known, Message, Missing, Prepare, Promise, ReadIndex,
     ReadQuestion, Reject, SnapshotInfo, SnapshotPart, StateHash, TakeOver, Value,
 };
 
@@ -37,8 +37,9 @@ const READ_QUESTION: u8 = 16;
 const READ_INDEX: u8 = 17;
 const ASK_HELD: u8 = 18;
 const HELD: u8 = 19;
+const MISSING: u8 = 20;
 /// The last of them. New ones come after it, and need a new version of the network format.
-pub const KIND_MAX: u8 = HELD;
+pub const KIND_MAX: u8 = MISSING;
 
 /// The lane of a message. Values never use the control lane, so that heartbeats and acknowledgements never wait for
 /// data. A question about values follows them, so that it doesn't arrive before them.
@@ -59,6 +60,7 @@ pub fn lane(message: &Message) -> Lane {
         | Message::TakeOver(_)
         | Message::ReadQuestion(_)
         | Message::ReadIndex(_)
+        | Message::Missing(_)
         | Message::Held(_) => Lane::Control,
     }
 }
@@ -106,6 +108,7 @@ fn put_message(head: &mut BytesMut, message: &Message) -> Bytes {
             head.put_u8(ASK_HELD);
             put_ballot(head, *ballot);
         }
+        Message::Missing(missing) => put_missing(head, *missing),
         Message::Heartbeat(heartbeat) => put_heartbeat(head, heartbeat),
         Message::Fetch(fetch) => {
             head.put_u8(FETCH);
@@ -133,12 +136,7 @@ fn put_message(head: &mut BytesMut, message: &Message) -> Bytes {
             head.put_u64_le(part.offset);
             return part.bytes.clone();
         }
-        Message::StateHash(hash) => {
-            head.put_u8(STATE_HASH);
-            head.put_u64_le(hash.slot.0);
-            head.put_u64_le(hash.machine);
-            head.put_u64_le(hash.sessions);
-        }
+        Message::StateHash(hash) => put_state_hash(head, hash),
         Message::Confirm(confirmation) => put_confirmation(head, CONFIRM, *confirmation),
         Message::Confirmed(confirmed) => put_confirmed(head, *confirmed),
         Message::TakeOver(take_over) => put_take_over(head, *take_over),
@@ -174,6 +172,7 @@ pub fn decode(mut frame: Bytes) -> Result<Message, DecodeError> {
             through: take_slot(frame)?,
             member_since: take_slot(frame)?,
         }),
+        MISSING => Message::Missing(take_missing(frame)?),
         HEARTBEAT => Message::Heartbeat(take_heartbeat(frame)?),
         FETCH => Message::Fetch(Fetch {
             from: take_slot(frame)?,
@@ -261,6 +260,26 @@ fn take_prepare(frame: &mut Bytes) -> Result<Prepare, DecodeError> {
         ballot: take_ballot(frame)?,
         commit_index: take_slot(frame)?,
         successor_of: take_ballot(frame)?,
+    })
+}
+
+fn put_state_hash(head: &mut BytesMut, hash: &StateHash) {
+    head.put_u8(STATE_HASH);
+    head.put_u64_le(hash.slot.0);
+    head.put_u64_le(hash.machine);
+    head.put_u64_le(hash.sessions);
+}
+
+fn put_missing(head: &mut BytesMut, missing: Missing) {
+    head.put_u8(MISSING);
+    put_ballot(head, missing.ballot);
+    head.put_u64_le(missing.from.0);
+}
+
+fn take_missing(frame: &mut Bytes) -> Result<Missing, DecodeError> {
+    Ok(Missing {
+        ballot: take_ballot(frame)?,
+        from: take_slot(frame)?,
     })
 }
 

@@ -9,6 +9,7 @@
 //! - the commit latency (the window is the minimum of two slots with all of them being zero);
 //! - the bytes of log until the next snapshot, and whether peers keep up, which decides between two sizes of the cache: a history
 //!   has a few hundred bytes, far below any of these;
+//! - whether a gap was reported, since the report is lost and the network repeats every Accept anyway;
 //! - record numbers, but for their distance from what is durable;
 //! - the highest round seen, in a replica that never stands;
 //! - the order of durable records, where the production replay makes the same of them.
@@ -184,10 +185,11 @@ impl Cut {
 
     /// Whether the field that `rest` begins with makes no difference, or only a part of it does.
     fn skips(&self, rest: &str) -> bool {
-        const ALWAYS: [&str; 14] = [
+        const ALWAYS: [&str; 15] = [
             "config: ",
             "counters: ",
             "election: ",
+            "gap: ",
             "held: ",
             "leadership: ",
             "announced: ",

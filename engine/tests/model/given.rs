@@ -39,6 +39,7 @@ impl Given {
             | Message::TakeOver(_)
             | Message::ReadQuestion(_)
             | Message::ReadIndex(_)
+            | Message::Missing(_)
             | Message::AskHeld(_)
             | Message::Held(_) => {}
         }

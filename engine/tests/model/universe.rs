@@ -254,7 +254,7 @@ impl Universe {
     }
 
     /// The message as the model keeps it, or nothing for one that is lost. Of the heartbeats only those of leaders are
-    /// kept, since they tell followers what is chosen; the others let leaders send again what the network repeats
+    /// kept, since they tell followers what is chosen; the others, like a Missing, let leaders send again what the network repeats
     /// anyway. Fields that nobody reads who can receive it are made equal: what a leader received and what its disk owes, whom
     /// it hears.
     fn relevant(&self, from: ReplicaId, message: Message) -> Option<Message> {
@@ -268,7 +268,7 @@ impl Universe {
                     ..heartbeat
                 }))
             }
-            Message::Heartbeat(_) => None,
+            Message::Heartbeat(_) | Message::Missing(_) => None,
             Message::Reject(_) => self.scope.rejects.then_some(message),
             Message::Prepare(_)
             | Message::Promise(_)
@@ -362,6 +362,7 @@ impl Universe {
             | Message::Confirmed(_)
             | Message::ReadQuestion(_)
             | Message::ReadIndex(_)
+            | Message::Missing(_)
             | Message::AskHeld(_)
             | Message::Held(_)
             | Message::TakeOver(_) => false,

@@ -62,6 +62,7 @@ pub fn of_message(message: &Message) -> String {
         | Message::TakeOver(_)
         | Message::ReadQuestion(_)
         | Message::ReadIndex(_)
+        | Message::Missing(_)
         | Message::AskHeld(_)
         | Message::Held(_) => format!("{message:?}"),
         Message::Reject(reject) => format!("Reject (promised {})", reject.promised),

@@ -35,6 +35,7 @@ mod readmission;
 mod recovery;
 mod repair;
 mod retention;
+mod retransmission;
 mod sessions;
 mod slots;
 mod snapshot_sources;

@@ -15,7 +15,7 @@ use synod_engine::ids::{
 use synod_engine::machine::KvMachine;
 use synod_engine::message::{
     Accept, Accepted, AcceptedValue, Chosen, Confirmation, Confirmed, Fetch, FetchSnapshot,
-    Granted, Heartbeat, HeartbeatRole, Held, Known, Message, Prepare, Promise, ReadIndex,
+    Granted, Heartbeat, HeartbeatRole, Held, Known, Message, Missing, Prepare, Promise, ReadIndex,
     ReadQuestion, Record, Reject, SnapshotInfo, SnapshotPart, StateHash, TakeOver, Value,
 };
 use synod_engine::metrics;

@@ -47,6 +47,7 @@ pub fn brief(message: &Message) -> String {
             heartbeat.commit_index,
             heartbeat.received
         ),
+        Message::Missing(m) => format!("Missing {} from {}", m.ballot, m.from),
         Message::Fetch(fetch) => format!("Fetch {}..={}", fetch.from, fetch.through),
         Message::Chosen(chosen) => {
             let values: Vec<String> = chosen.values.iter().map(bytes).collect();

@@ -70,7 +70,10 @@ impl IdleSpin {
 fn length(arrival: &Arrival) -> usize {
     match arrival {
         Arrival::Peer { frame, .. } | Arrival::Client { frame, .. } => frame.len(),
-        Arrival::PeerGone { .. } | Arrival::ClientNamed { .. } | Arrival::ClientGone { .. } => 0,
+        Arrival::PeerGone { .. }
+        | Arrival::LinkReady { .. }
+        | Arrival::ClientNamed { .. }
+        | Arrival::ClientGone { .. } => 0,
     }
 }
 

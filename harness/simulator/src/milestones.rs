@@ -95,6 +95,7 @@ milestones! {
     AcceptOutOfOrder "accept-out-of-order" (ACCEPTS_OUT_OF_ORDER): "a value came before an earlier one",
     AcceptTooFar "accept-too-far-ahead" (ACCEPTS_TOO_FAR_AHEAD): "a value was further ahead than a replica takes",
     AcceptResent "accept-resent" (ACCEPTS_RESENT): "a leader sent a value again",
+    GapReported "gap-reported" (GAPS_REPORTED): "an acceptor asked its leader for values that it had missed",
     ThriftTimeout "thrift-timeout" (THRIFT_TIMEOUTS): "a leader stopped withholding values because it had waited long enough",
     AcceptWithoutRoom "accept-without-room" (ACCEPTS_WITHOUT_ROOM): "a value was dropped because the disk owed too much",
     PromiseWithoutRoom "promise-without-room" (PROMISES_WITHOUT_ROOM): "a promise was not given because the disk owed too much",

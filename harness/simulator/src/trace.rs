@@ -74,6 +74,7 @@ pub fn message(message: &Message) -> String {
             let (number, commit) = (m.question.number, m.commit_index);
             format!("ReadIndex {} #{number} commit {commit}", m.ballot)
         }
+        Message::Missing(m) => format!("Missing {} from {}", m.ballot, m.from),
         Message::AskHeld(ballot) => format!("AskHeld {ballot}"),
         Message::Held(m) => format!("Held {} through {}", m.ballot, m.through),
         Message::Reject(m) => format!("Reject, promised {}", m.promised),

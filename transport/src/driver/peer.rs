@@ -21,6 +21,8 @@ pub struct PeerStreams {
     out: [OutStream; 3],
     /// It knows messages of kinds up to this.
     kind_max: u8,
+    /// The queue of the Data lane was full, and the engine has not been told yet.
+    has_dropped: bool,
     input: Vec<InLane>,
     pub has_other_limits: bool,
 }
@@ -39,6 +41,7 @@ impl PeerStreams {
             peer: greeted.peer,
             out: greeted.lanes,
             kind_max: greeted.kind_max,
+            has_dropped: false,
             input: vec![InLane {
                 lane: Some(Lane::Control),
                 stream: greeted.control,
@@ -56,6 +59,7 @@ impl PeerStreams {
         } else if self.out[at].push(&frame.head, &frame.body) {
             counters.sent[at].add(1, frame.len() as u64);
         } else {
+            self.has_dropped |= lane == Lane::Data;
             counters.link_full_frames.add(1);
             counters.link_dropped_frames.add(1);
         }
@@ -93,6 +97,11 @@ impl PeerStreams {
         arrivals: &mut Arrivals,
         counters: &Counters,
     ) -> Result<(), String> {
+        // The peer acknowledges the last of the queue, so there is always a read after that has left.
+        if self.has_dropped && self.out[lane_index(Lane::Data)].bytes() == 0 {
+            self.has_dropped = false;
+            arrivals.push_link_ready(self.peer);
+        }
         while let Some(id) = quic.streams().accept(Dir::Uni) {
             self.input.push(InLane {
                 lane: None,

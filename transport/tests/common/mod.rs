@@ -165,13 +165,14 @@ pub async fn linked(network: &QuicNetwork, peers: usize) {
     until("the links come up", || network.links_up() == peers).await;
 }
 
-/// Drains until `enough` of what came is there.
+/// Drains until `enough` of what came is there. That links are ready is left out.
 pub async fn receive(inbox: &mut Inbox, enough: impl Fn(&[Arrival]) -> bool) -> Vec<Arrival> {
     let mut arrivals = Vec::new();
     guard("arrivals", async {
         while !enough(&arrivals) {
             inbox.notified().await;
             inbox.drain(&mut arrivals);
+            arrivals.retain(|arrival| !matches!(arrival, Arrival::LinkReady { .. }));
         }
     })
     .await;

@@ -159,6 +159,7 @@ fn message() -> impl Strategy<Value = Message> {
             })
         }),
         ballot().prop_map(Message::AskHeld),
+        (ballot(), slot()).prop_map(|(ballot, from)| Message::Missing(Missing { ballot, from })),
         heartbeat().prop_map(Message::Heartbeat),
         (any::<bool>(), slot()).prop_map(|(took_part, commit_index)| {
             Message::Known(Known {

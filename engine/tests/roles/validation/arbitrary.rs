@@ -89,7 +89,7 @@ pub struct ArbitraryMessage {
 pub fn arbitrary_message() -> impl Strategy<Value = ArbitraryMessage> {
     (
         0u8..6,
-        0u8..19,
+        0u8..20,
         ballot_pick(),
         any::<bool>(),
         [number(), number(), number()],
@@ -211,6 +211,10 @@ impl ArbitraryMessage {
                 ballot,
                 through: first,
                 member_since: self.member_since(),
+            }),
+            18 => Message::Missing(Missing {
+                ballot,
+                from: first,
             }),
             _ => Message::SnapshotPart(SnapshotPart {
                 snapshot,

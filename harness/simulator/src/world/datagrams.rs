@@ -38,7 +38,10 @@ impl<S: Seams> World<S> {
         }
         for arrival in arrivals {
             // The clients that come over datagrams want nothing but their connections.
-            if matches!(arrival, Arrival::Peer { .. } | Arrival::PeerGone { .. }) {
+            if matches!(
+                arrival,
+                Arrival::Peer { .. } | Arrival::PeerGone { .. } | Arrival::LinkReady { .. }
+            ) {
                 self.deliver(at, life, arrival);
             }
         }

@@ -239,6 +239,7 @@ impl World {
         for arrival in arrivals {
             match arrival {
                 Arrival::Peer { from, frame } => self.check(at, usize::from(from.0) - 1, &frame),
+                Arrival::LinkReady { .. } => {}
                 other => panic!("seed {}: {other:?}", self.seed),
             }
         }

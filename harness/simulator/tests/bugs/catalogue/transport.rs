@@ -226,12 +226,32 @@ pub const BUGS: &[Bug] = &[
         )],
     ),
     Bug::tested(
+        "the engine is not told of a new connection",
+        "what was lost with the former one is only sent again after a timeout",
+        (TRANSPORT, "a_full_queue_drops_and_counts"),
+        &[edit(
+            GREETINGS,
+            "«self.arrivals.push_link_ready(peer);»",
+            "",
+        )],
+    ),
+    Bug::tested(
+        "the engine is not told of a queue that was full",
+        "the last values that found no room are only sent again after a timeout",
+        (TRANSPORT, "a_full_queue_drops_and_counts"),
+        &[edit(
+            PEER,
+            "self.has_dropped |= «lane == Lane::Data»;",
+            "false",
+        )],
+    ),
+    Bug::tested(
         "a crowd hears nothing until it is its turn",
         "clients that wait for a replica cannot tell it from one that is gone, and begin again",
         STORM,
         &[edit(
             CALLERS,
-            "false if «self.callers.len() >= REFUSALS_IN_A_TURN» => Verdict::Prove,",
+            "false if «self.has_backlog()» => Verdict::Prove,",
             "false",
         )],
     ),

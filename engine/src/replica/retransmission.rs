@@ -1,0 +1,58 @@
+//! Sending again on evidence of a loss. A connection loses nothing that it has taken, so there are three ways to lose a message: the
+//! link is down, its queue is full, or the acceptor drops it. Timers cover the cases in which the evidence is lost as well.
+
+use crate::ids::{ReplicaId, ReplicaSet, Time};
+use crate::message::{Message, Missing};
+use crate::output::Output;
+
+use super::{Replica, Role};
+
+impl Replica {
+    pub(super) fn on_link_ready(&mut self, now: Time, peer: ReplicaId, out: &mut Output) {
+        if self.audience(now).contains(peer) {
+            // A leader learns from this where to continue, and everybody else who leads.
+            let heartbeat = self.heartbeat(now, self.heartbeat_role(now));
+            out.send(peer, Message::Heartbeat(heartbeat));
+        }
+        match &mut self.role {
+            Role::Leader(leader) => leader.pause_stream(peer),
+            Role::Candidate(candidate) => {
+                // Nobody may hear of a ballot before its own promise is durable.
+                if candidate.announced && self.config.voters.contains(peer) {
+                    self.send_prepare(ReplicaSet::one(peer), out);
+                }
+            }
+            Role::Follower => {
+                let acknowledgement = self.acceptor.acknowledgement(&self.slots);
+                if let Some((to, message)) = acknowledgement.filter(|(to, _)| *to == peer) {
+                    out.send(to, message);
+                }
+            }
+        }
+        self.fetches.expire(now, peer);
+        if let Some(download) = &mut self.download
+            && download.source() == peer
+        {
+            download.rewind();
+            self.continue_download(now, out);
+        }
+    }
+
+    /// Tells the leader of dropped values, as soon as the disk has room for them.
+    pub(super) fn report_missing(&mut self, out: &mut Output) {
+        if self.persist.has_much_room()
+            && let Some(missing) = self.acceptor.take_missing(self.slots.commit_index())
+        {
+            self.counters.gaps_reported += 1;
+            self.send(missing.ballot.replica, Message::Missing(missing), out);
+        }
+    }
+
+    pub(super) fn on_missing(&mut self, now: Time, from: ReplicaId, missing: Missing) {
+        if let Role::Leader(leader) = &mut self.role
+            && leader.ballot == missing.ballot
+        {
+            leader.on_missing(now, from, missing.from);
+        }
+    }
+}
