@@ -76,7 +76,7 @@ fn a_replay_bypasses_the_page_cache_where_writes_do() {
         read_bytes().unwrap_or(0) - before
     });
     assert!(
-        !report.backend.contains("O_DIRECT") || second >= first / 2,
+        !report.backend.contains("(direct") || second >= first / 2,
         "{first} bytes, then {second}"
     );
 }
