@@ -10,9 +10,9 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use super::crowd::Crowd;
 use crate::handshake_limiter::network;
 
 /// A connection is short if it ends within this time. It is also the period over which those are counted.
@@ -21,12 +21,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 const SHORT_MAX: u32 = 32;
 /// Between two handshakes while there are more. They then take about a tenth of the loop's time.
 const SPACING: Duration = Duration::from_millis(10);
-/// A crowd is over when no handshake has begun for so long.
-const CROWD_GAP: Duration = Duration::from_millis(50);
-/// The handshakes of an unexpected crowd that are spread out: enough to see whether its clients stay. A process with the usual four
-/// connections is no crowd.
-const TRIAL: Range<u32> = 4..SHORT_MAX + 8;
-/// Between two of these, so that a request meets one at most.
+/// Between the first handshakes of an unexpected crowd, so that a request meets one at most.
 const TRIAL_SPACING: Duration = Duration::from_millis(4);
 /// Between two handshakes with offenders. They then take a hundredth of the time, which hardly shows in a p99.
 const OFFENDER_SPACING: Duration = Duration::from_millis(100);
@@ -44,11 +39,7 @@ pub struct Churn {
     /// Until when handshakes are spread out.
     until: Instant,
     next_at: Instant,
-    /// The handshakes of the current crowd, how many of its clients have left, and the time in which handshakes belong to it.
-    crowd: u32,
-    crowd_left: u32,
-    crowd_from: Instant,
-    crowd_until: Instant,
+    crowd: Crowd,
     /// Each with the time until which it is one.
     offenders: HashMap<IpAddr, Instant>,
     next_offender_at: Instant,
@@ -63,10 +54,7 @@ impl Churn {
             until: now,
             next_at: now,
             // A replica that starts expects one.
-            crowd: TRIAL.end,
-            crowd_left: 0,
-            crowd_from: now,
-            crowd_until: now + PERIOD,
+            crowd: Crowd::expected(now),
             offenders: HashMap::new(),
             next_offender_at: now,
         }
@@ -93,10 +81,8 @@ impl Churn {
         if self.short >= SHORT_MAX {
             self.until = until;
         }
-        self.crowd_left = self
-            .crowd_left
-            .saturating_add(u32::from(since >= self.crowd_from));
-        let short_min = match is_flooded && self.is_crowd_leaving() {
+        self.crowd.note_left(since);
+        let short_min = match is_flooded && self.crowd.is_leaving() {
             true => OFFENDER_SHORT_MIN,
             false => SHORT_MAX,
         };
@@ -112,11 +98,6 @@ impl Churn {
             self.offenders.insert(from, until);
             self.until = until;
         }
-    }
-
-    /// Whether three quarters of an unexpected crowd's first clients are gone again.
-    fn is_crowd_leaving(&self) -> bool {
-        TRIAL.contains(&self.crowd) && self.crowd_left >= self.crowd - self.crowd / 4
     }
 
     pub fn is_offender(&self, address: SocketAddr, now: Instant) -> bool {
@@ -137,18 +118,14 @@ impl Churn {
 
     /// Clients have a reason to come now.
     pub fn expect_crowd(&mut self, now: Instant) {
-        (self.crowd, self.crowd_until) = (TRIAL.end, now + PERIOD);
+        self.crowd = Crowd::expected(now);
     }
 
     pub fn note_handshake(&mut self, now: Instant) {
-        if now >= self.crowd_until {
-            (self.crowd, self.crowd_left, self.crowd_from) = (0, 0, now);
-        }
-        self.crowd = self.crowd.saturating_add(1);
-        self.crowd_until = self.crowd_until.max(now + CROWD_GAP);
+        self.crowd.note_handshake(now);
         if now < self.until {
             self.next_at = now + SPACING;
-        } else if TRIAL.contains(&self.crowd) {
+        } else if self.crowd.is_on_trial() {
             self.next_at = now + TRIAL_SPACING;
         }
     }
@@ -179,5 +156,21 @@ mod tests {
         assert_eq!(offenders_after(0, [31, 32, 32, 32, 32, 32]), [1, 2, 3, 4]);
         assert_eq!(offenders_after(1, [7, 7, 6, 0, 0, 0]), [1, 2, 3, 4]);
         assert_eq!(offenders_after(2, [0, 0, 7, 0, 0, 32]), [1, 5]);
+    }
+
+    #[test]
+    fn a_few_short_connections_are_enough_only_if_an_unexpected_crowd_leaves_during_a_flood() {
+        let (start, host) = (Instant::now(), SocketAddr::from(([10, 0, 0, 1], 1)));
+        let is_offender = |now, handshakes, is_flooded| {
+            let mut churn = Churn::new(start);
+            (0..handshakes).for_each(|_| churn.note_handshake(now));
+            (0..OFFENDER_SHORT_MIN).for_each(|_| churn.note_left(host, now, now, is_flooded));
+            churn.is_offender(host, now)
+        };
+        let later = start + 10 * PERIOD;
+        assert!(is_offender(later, 9, true));
+        assert!(!is_offender(later, 9, false), "without a flood");
+        assert!(!is_offender(later, 10, true), "three of ten stay");
+        assert!(!is_offender(start, 9, true), "just after the start");
     }
 }

@@ -10,6 +10,7 @@ mod churn;
 mod client;
 mod clients;
 pub mod connections;
+mod crowd;
 mod deadlines;
 mod detached;
 mod dialler;
