@@ -235,7 +235,7 @@ impl Leader {
             self.next
         );
         self.tally.acknowledge(from, through);
-        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.replica == from) {
+        if let Some(peer) = self.peer_mut(from) {
             peer.acknowledged(now, through);
         }
         self.tally.chosen(config.voters, config.quorums.accept)
@@ -289,14 +289,14 @@ impl Leader {
 
     /// Starts to stream to a peer that holds every slot below `next`, either as chosen or received at this ballot.
     pub fn stream_from(&mut self, now: Time, peer: ReplicaId, next: Slot) {
-        if let Some(peer) = self.peers.iter_mut().find(|p| p.replica == peer) {
+        if let Some(peer) = self.peer_mut(peer) {
             peer.rewind(now, next);
         }
     }
 
     /// What was sent to a peer may be lost. It gets nothing more until a heartbeat shows where to continue.
     pub fn pause_stream(&mut self, peer: ReplicaId) {
-        if let Some(peer) = self.peers.iter_mut().find(|p| p.replica == peer) {
+        if let Some(peer) = self.peer_mut(peer) {
             peer.streaming = false;
         }
     }
@@ -304,7 +304,7 @@ impl Leader {
     /// Returns to a slot that a peer lacks, unless it has acknowledged it since or is about to get it anyway.
     pub fn on_missing(&mut self, now: Time, peer: ReplicaId, from: Slot) {
         if from > self.tally.through(peer)
-            && let Some(peer) = self.peers.iter_mut().find(|p| p.replica == peer)
+            && let Some(peer) = self.peer_mut(peer)
             && from < peer.next
         {
             peer.rewind(now, from);
@@ -331,7 +331,7 @@ impl Leader {
             heartbeat.commit_index
         };
         let next = self.next;
-        let Some(peer) = self.peers.iter_mut().find(|peer| peer.replica == from) else {
+        let Some(peer) = self.peer_mut(from) else {
             return;
         };
         // The peer may have fetched chosen slots, which it never acknowledges at this ballot. Only durable slots free
@@ -385,12 +385,16 @@ impl Leader {
 
     /// Returns whether the peer was sent this slot before.
     pub fn sent(&mut self, now: Time, to: ReplicaId, slot: Slot, bytes: usize) -> bool {
-        let Some(peer) = self.peers.iter_mut().find(|peer| peer.replica == to) else {
+        let Some(peer) = self.peer_mut(to) else {
             return false;
         };
         let is_repeated = slot < peer.sent_below;
         peer.sent(slot, bytes, now);
         is_repeated
+    }
+
+    fn peer_mut(&mut self, replica: ReplicaId) -> Option<&mut Peer> {
+        self.peers.iter_mut().find(|peer| peer.replica == replica)
     }
 
     /// The window extends from the commit index to the next slot, without gaps.

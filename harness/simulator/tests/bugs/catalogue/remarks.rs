@@ -17,11 +17,11 @@ pub const REMARKS: &[(&str, &str)] = &[
     ),
     (
         "the leader's window has no bound",
-        "The simulator counts no memory. `trap_26_…` in `engine/src/paxos/leader.rs` is about it.",
+        "The simulator counts no memory. `trap_26_…` in `engine/src/paxos/leader/tests.rs` is about it.",
     ),
     (
         "a slow follower is sent everything at once",
-        "The simulator counts no memory. `trap_30_…` in `engine/src/paxos/leader.rs` is about it.",
+        "The simulator counts no memory. `trap_30_…` in `engine/src/paxos/leader/tests.rs` is about it.",
     ),
     (
         "a stall of the machine counts as silence",
