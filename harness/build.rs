@@ -13,7 +13,12 @@ fn main() {
         let text = String::from_utf8(output.stdout).ok()?;
         output.status.success().then(|| text.trim().to_owned())
     };
-    let commit = output("git", &["rev-parse", "--short=12", "HEAD"]).map(|commit| {
+    let flags = std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    let commit = output("git", &["rev-parse", "--short=12", "HEAD"]).map(|mut commit| {
+        // The commit alone does not determine such a program.
+        if flags.contains("profile-use") {
+            commit += "+pgo";
+        }
         // No optional locks: a build must never touch the index of the person's repository.
         let changes = output("git", &["--no-optional-locks", "status", "--porcelain"]);
         match changes {

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::Context;
 use serde::Deserialize;
+use synod_process::environment::Build;
 use synod_process::failure::usage;
 use synod_process::progress::Progress;
 use synod_records::system::{Family, System, Transport};
@@ -93,7 +94,10 @@ impl Programs {
                 let adapter = [EXTERNAL_PACKAGE.to_owned()];
                 let (cell, packages) = match system.is_external() {
                     true => (external, &adapter[..]),
-                    false => (baselines, &wanted[..]),
+                    false => {
+                        expect_ordinary_build(Build::current().commit, system)?;
+                        (baselines, &wanted[..])
+                    }
                 };
                 let built = match cell.get() {
                     Some(built) => built,
@@ -107,6 +111,18 @@ impl Programs {
             }
         }
     }
+}
+
+/// Baselines are built here without profile-guided optimisation, so a build that has it would have an unfair advantage.
+fn expect_ordinary_build(commit: &str, system: System) -> anyhow::Result<()> {
+    if !commit.contains("+pgo") {
+        return Ok(());
+    }
+    let name = system.name();
+    Err(usage(format!(
+        "this program was built with profile-guided optimisation, and {name} would not be: run `harness/scenarios/pgo.py {name}` \
+         and add `--programs target/pgo`"
+    )))
 }
 
 /// The name of the program of a system; that of a baseline is its package's as well.
@@ -214,6 +230,13 @@ impl Description {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_profile_guided_build_is_not_compared_with_ordinary_baselines() {
+        let commits = ["abc", "abc+dirty", "abc+pgo", "abc+pgo+dirty"];
+        let allowed = commits.map(|commit| expect_ordinary_build(commit, System::RaftRs).is_ok());
+        assert_eq!(allowed, [true, true, false, false]);
+    }
 
     #[test]
     fn executables_are_found_among_messages() {
