@@ -1,6 +1,7 @@
 //! The process that plays the clients, and its events.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context;
 use synod_process::progress::{Progress, thousands};
@@ -12,6 +13,8 @@ use crate::process::Process;
 
 /// The start and the end of the window, and the result: each comes once.
 pub const MILESTONES: usize = 3;
+/// How long the process may take to end by itself after its result.
+const EXIT_MAX: Duration = Duration::from_secs(5);
 
 pub struct LoadProcess {
     milestones: mpsc::Receiver<Event>,
@@ -120,6 +123,10 @@ async fn follow(
             .with_context(|| format!("the load printed `{line}`, which is not an event"))?;
         show(&event, &progress);
         let last = matches!(event, Event::Result(_));
+        if last {
+            // Whoever has the result kills the process, and an instrumented one writes its counters only as it ends.
+            let _ = tokio::time::timeout(EXIT_MAX, process.reap()).await;
+        }
         let is_milestone = last || matches!(event, Event::WindowStart | Event::WindowEnd);
         if (is_milestone && milestones.send(event).await.is_err()) || last {
             break;
@@ -151,5 +158,32 @@ pub fn show(event: &Event, progress: &Progress) {
                 thousands(*outstanding)
             ));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_load::publish;
+    use synod_load::recorder::Recorder;
+
+    use super::*;
+    use crate::process::Launch;
+
+    #[tokio::test]
+    async fn a_load_ends_by_itself_after_its_result() {
+        let folder = tempfile::tempdir().unwrap();
+        let result = publish::result(&Recorder::new(0, 1_000_000_000).unwrap(), 0, Vec::new());
+        let line = serde_json::to_string(&Event::Result(Box::new(result))).unwrap();
+        let process = Process::launch(Launch {
+            program: "sh".as_ref(),
+            name: "the load",
+            arguments: &["-c", r#"echo "$0"; sleep 0.1; touch ended"#, &line].map(str::to_owned),
+            directory: Some(folder.path()),
+            log: &folder.path().join("log"),
+            logs_stdout: false,
+        });
+        let mut load = LoadProcess::follow(process.unwrap(), Arc::new(Progress::new()));
+        load.result().await.unwrap();
+        assert!(folder.path().join("ended").exists());
     }
 }
