@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+const UNKNOWN: &str = "unknown";
+
 fn main() {
     let manifest = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_else(|_| ".".into());
     let output = |program: &str, arguments: &[&str]| -> Option<String> {
@@ -14,24 +16,23 @@ fn main() {
         output.status.success().then(|| text.trim().to_owned())
     };
     let flags = std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
-    let commit = output("git", &["rev-parse", "--short=12", "HEAD"]).map(|mut commit| {
-        // The commit alone does not determine such a program.
-        if flags.contains("profile-use") {
-            commit += "+pgo";
-        }
-        // No optional locks: a build must never touch the index of the person's repository.
-        let changes = output("git", &["--no-optional-locks", "status", "--porcelain"]);
-        match changes {
-            Some(changes) if !changes.is_empty() => format!("{commit}+dirty"),
-            _ => commit,
-        }
-    });
+    let mut commit =
+        output("git", &["rev-parse", "--short=12", "HEAD"]).unwrap_or_else(|| UNKNOWN.into());
+    // The commit alone does not determine such a program.
+    if flags.contains("profile-use") {
+        commit += "+pgo";
+    }
+    // No optional locks: a build must never touch the index of the person's repository.
+    let changes = output("git", &["--no-optional-locks", "status", "--porcelain"]);
+    if changes.is_some_and(|changes| !changes.is_empty()) {
+        commit += "+dirty";
+    }
     let rustc = std::env::var("RUSTC").unwrap_or_else(|_| "rustc".into());
     let variable = |name: &str, value: Option<String>| {
-        let value = value.unwrap_or_else(|| "unknown".into());
+        let value = value.unwrap_or_else(|| UNKNOWN.into());
         println!("cargo::rustc-env={name}={value}");
     };
-    variable("SYNOD_COMMIT", commit);
+    variable("SYNOD_COMMIT", Some(commit));
     variable("SYNOD_RUSTC", output(&rustc, &["--version"]));
     variable("SYNOD_PROFILE", std::env::var("PROFILE").ok());
 

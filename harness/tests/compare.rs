@@ -163,6 +163,21 @@ fn what_can_not_be_compared_is_refused_before_anything_runs() {
     assert_eq!(left, 0, "something was written although nothing ran");
 }
 
+#[test]
+fn a_profile_guided_baseline_is_refused_by_an_ordinary_build() {
+    let scratch = directory();
+    let description = r#"{"library": "raft 1", "settings": "", "profile_guided": true}"#;
+    let program = write(
+        &scratch.path().join("synod-baseline-raft-rs"),
+        &format!("#!/bin/sh\necho '{description}'\n"),
+    );
+    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    let folder = text(scratch.path());
+    let mut arguments = vec!["compare", "--systems", "raft-rs"];
+    arguments.extend(["--programs", folder, "--out", folder]);
+    refused(&run(&arguments), &["profile-guided", "pgo.py raft-rs"]);
+}
+
 /// The machine of the inventory is this one, so that no privilege is needed.
 #[test]
 fn a_sweep_runs_on_the_machines_of_an_inventory() {

@@ -134,8 +134,11 @@ fn run_program<F: clap::Args>(
         Err(error) => return command_line::report_parse(&error, &Cli::<F>::command()),
     };
     if cli.describe {
+        let guided = env!("SYNOD_PROFILE_GUIDED");
         // Neither text holds anything that JSON would have to escape.
-        println!("{{\"library\": \"{library}\", \"settings\": \"{how}\"}}");
+        println!(
+            "{{\"library\": \"{library}\", \"settings\": \"{how}\", \"profile_guided\": {guided}}}"
+        );
         return ExitCode::SUCCESS;
     }
     log::start();

@@ -58,8 +58,8 @@ impl Subject {
             Family::Product => {}
             Family::Baseline => {
                 let program = programs.find(system, progress)?;
-                let Description { library, settings } = Description::ask(&program)?;
-                (subject.version, subject.settings) = (library, settings);
+                let description = Description::ask(system, &program)?;
+                (subject.version, subject.settings) = (description.library, description.settings);
                 subject.program = Some(program);
             }
             Family::External => {

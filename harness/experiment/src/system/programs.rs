@@ -44,6 +44,8 @@ pub struct Description {
     pub library: String,
     /// How it was set up, in one line.
     pub settings: String,
+    #[serde(default)]
+    profile_guided: bool,
 }
 
 impl Programs {
@@ -95,7 +97,8 @@ impl Programs {
                 let (cell, packages) = match system.is_external() {
                     true => (external, &adapter[..]),
                     false => {
-                        expect_ordinary_build(Build::current().commit, system)?;
+                        // What is built here is never profile-guided.
+                        expect_equal_optimisation(Build::current().commit, system, false)?;
                         (baselines, &wanted[..])
                     }
                 };
@@ -113,15 +116,23 @@ impl Programs {
     }
 }
 
-/// Baselines are built here without profile-guided optimisation, so a build that has it would have an unfair advantage.
-fn expect_ordinary_build(commit: &str, system: System) -> anyhow::Result<()> {
-    if !commit.contains("+pgo") {
+/// Profile-guided optimisation is worth more than most differences between protocols, so both sides have it or neither does.
+fn expect_equal_optimisation(
+    commit: &str,
+    baseline: System,
+    is_guided: bool,
+) -> anyhow::Result<()> {
+    if commit.contains("+pgo") == is_guided {
         return Ok(());
     }
-    let name = system.name();
+    let name = baseline.name();
+    let (guided, ordinary) = match is_guided {
+        true => (name.as_str(), "this program"),
+        false => ("this program", name.as_str()),
+    };
     Err(usage(format!(
-        "this program was built with profile-guided optimisation, and {name} would not be: run `harness/scenarios/pgo.py {name}` \
-         and add `--programs target/pgo`"
+        "{guided} is built with profile-guided optimisation, but {ordinary} is not: run `harness/scenarios/pgo.py {name}`, and \
+         then target/pgo/synod with `--programs target/pgo`"
     )))
 }
 
@@ -211,19 +222,21 @@ fn executables(messages: &[u8]) -> Executables {
 }
 
 impl Description {
-    /// Asks a baseline's program.
-    pub fn ask(program: &Path) -> anyhow::Result<Description> {
+    /// Asks a baseline's program, and refuses one that was optimised differently from this one.
+    pub fn ask(system: System, program: &Path) -> anyhow::Result<Description> {
         let output = Command::new(program)
             .arg("--describe")
             .stdin(Stdio::null())
             .output()
             .map_err(|error| usage(format!("{}: {error}", program.display())))?;
-        serde_json::from_slice(&output.stdout).map_err(|_| {
+        let description: Description = serde_json::from_slice(&output.stdout).map_err(|_| {
             usage(format!(
                 "{} --describe printed no description: it is not a baseline of this version",
                 program.display()
             ))
-        })
+        })?;
+        expect_equal_optimisation(Build::current().commit, system, description.profile_guided)?;
+        Ok(description)
     }
 }
 
@@ -232,10 +245,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_profile_guided_build_is_not_compared_with_ordinary_baselines() {
+    fn only_builds_that_were_optimised_alike_are_compared() {
         let commits = ["abc", "abc+dirty", "abc+pgo", "abc+pgo+dirty"];
-        let allowed = commits.map(|commit| expect_ordinary_build(commit, System::RaftRs).is_ok());
-        assert_eq!(allowed, [true, true, false, false]);
+        let allowed = |is_guided| {
+            commits
+                .map(|commit| expect_equal_optimisation(commit, System::RaftRs, is_guided).is_ok())
+        };
+        assert_eq!(allowed(false), [true, true, false, false]);
+        assert_eq!(allowed(true), [false, false, true, true]);
     }
 
     #[test]
