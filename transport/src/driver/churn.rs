@@ -12,13 +12,15 @@ use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use super::crowd::Crowd;
+use super::crowd::{Crowd, TRIAL};
 use crate::handshake_limiter::network;
 
 /// A connection is short if it ends within this time. It is also the period over which those are counted.
 const PERIOD: Duration = Duration::from_secs(1);
 /// Clients that search a leader leave some replicas again, but not so many in one period.
 const SHORT_MAX: u32 = 32;
+// Otherwise a storm would run at full speed between the end of its trial and being recognised.
+const _: () = assert!(SHORT_MAX < TRIAL.end);
 /// Between two handshakes while there are more. They then take about a tenth of the loop's time.
 const SPACING: Duration = Duration::from_millis(10);
 /// Between the first handshakes of an unexpected crowd, so that a request meets one at most.

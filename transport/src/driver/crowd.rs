@@ -8,7 +8,7 @@ const GAP: Duration = Duration::from_millis(50);
 /// How long a crowd is expected once clients have a reason to come.
 const EXPECTED_FOR: Duration = Duration::from_secs(1);
 /// The handshakes of an unexpected crowd that show whether its clients stay. A process with the usual four connections is no crowd.
-const TRIAL: Range<u32> = 4..40;
+pub const TRIAL: Range<u32> = 4..40;
 
 pub struct Crowd {
     handshakes: u32,
