@@ -6,8 +6,9 @@
     harness/scenarios/pgo.py raft-rs            # with this baseline: ten minutes more
     target/pgo/synod compare --systems synod,raft-rs --programs target/pgo
 
-Each program is built with counters, runs the same short loads, and is built again with what they have counted. The results are in
-target/pgo, and their commit ends in "+pgo". Needs Python 3.8 and cargo. Exit code 1: a step failed.
+Each program is built with counters, runs the same short loads, and is built again with what they have counted. The results replace
+those in target/pgo, and their commit ends in "+pgo". Servers such as etcd are measured as they are installed: leave --programs
+out for them. Needs Python 3.8 and cargo. Exit code 1: a step failed.
 """
 
 import argparse
@@ -29,11 +30,11 @@ LOADS = (
     "--outstanding 1",
     "--outstanding 64",
     "--outstanding 4096",
-    "--rate 20000",
+    "--rate 5000",
     "--clients 256 --connections 256 --outstanding 256",
     "--clients 256 --outstanding 256 --state-machine kv --payload 100 --reads 0.5",
-    "--network ethernet --payload 1024",
 )
+ETHERNET = "--network ethernet --payload 1024"
 
 
 def output(*command, **options):
@@ -55,13 +56,20 @@ def build(baselines, flag):
     return [OUT / "build" / host / "release" / name for name in ("synod", *packages)]
 
 
-def train(subjects, programs, profdata):
+def possible_loads():
+    if shutil.which("unshare") and subprocess.run(["unshare", "--map-root-user", "--net", "true"]).returncode == 0:
+        return (*LOADS, ETHERNET)
+    print("warning: no network namespace can be made here, so no program is trained with small packets", file=sys.stderr)
+    return LOADS
+
+
+def train(subjects, loads, programs, profdata):
     """Runs the loads, and returns one profile for all programs, since the clients of a baseline are part of synod."""
     with tempfile.TemporaryDirectory(dir=OUT) as scratch:
         scratch = pathlib.Path(scratch)
         environment = {**os.environ, "LLVM_PROFILE_FILE": str(scratch / "%m.profraw")}
         for system, transport in subjects:
-            for load in LOADS:
+            for load in loads:
                 print(f"training {system} over {transport}: {load}", file=sys.stderr, flush=True)
                 subject = ["--system", system, "--transport", transport, "--programs", programs]
                 rest = ["--seconds", 2, "--warmup", 1, "--out", scratch, "--data", scratch / "data"]
@@ -84,8 +92,12 @@ def main():
     if not profdata.is_file():
         parser.error(f"{profdata} is missing: run `rustup component add llvm-tools`")
     subjects = {("synod", "quic"), *((system, transport) for system in baselines for transport in ("tcp", "tls", "quic"))}
-    profile = train(sorted(subjects), build(baselines, "-Cprofile-generate")[0].parent, profdata)
-    for program in build(baselines, f"-Cprofile-use={profile}"):
+    profile = train(sorted(subjects), possible_loads(), build(baselines, "-Cprofile-generate")[0].parent, profdata)
+    programs = build(baselines, f"-Cprofile-use={profile}")
+    # The clients of an earlier call's baselines may not have been trained this time.
+    for system in BASELINES:
+        (OUT / f"synod-baseline-{system}").unlink(missing_ok=True)
+    for program in programs:
         print(shutil.copy(program, OUT))
 
 
