@@ -27,7 +27,7 @@ import sys
 import time
 
 sys.dont_write_bytecode = True
-from runs import Runs, cpu, median, p50, p99, throughput
+from runs import Runs, client_cpu, cpu, median, p50, p99, throughput
 from slices import in_slices
 
 FIGURES = {
@@ -35,7 +35,7 @@ FIGURES = {
     "p50, us": p50,
     "p99, us": p99,
     "replica CPU per command, us": cpu,
-    "client CPU per command, us": lambda result: result["client_cpu_us_per_command"],
+    "client CPU per command, us": client_cpu,
 }
 # Flags of `synod run` with which a load can't be stopped, or is not one process of this machine.
 NOT_IN_SLICES = ("--rate", "--fault", "--kill-leader-after", "--load-processes", "--inventory")

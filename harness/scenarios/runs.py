@@ -104,6 +104,10 @@ def cpu(result):
     return result["replica_cpu_us_per_command"]
 
 
+def client_cpu(result):
+    return result["client_cpu_us_per_command"]
+
+
 def p50(result):
     return result["latency_us"]["p50"]
 
