@@ -31,11 +31,11 @@ class Runs:
         # What every command is started by, if by anything.
         self.prefix = []
 
-    def call(self, command, seconds, folder="data"):
-        """What a command of synod prints as JSON."""
+    def call(self, command, seconds, folder="data", program=None):
+        """What a command of synod, or of another build of it, prints as JSON."""
         data = pathlib.Path(self.arguments.data or self.arguments.out) / folder
         command = [*command, "--json", "--seconds", seconds, "--out", self.arguments.out / "runs", "--data", data]
-        command = [*self.prefix, self.arguments.synod, *map(str, command)]
+        command = [*self.prefix, str(program or self.arguments.synod), *map(str, command)]
         sys.stderr.write(f"   {' '.join(command[1:])}\n")
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=seconds + SPARE_S)
         try:
@@ -88,7 +88,7 @@ def median(results, figure):
 
 
 def summary(values):
-    values = sorted(round(value, 2) for value in values)
+    values = sorted(round(value, 3) for value in values)
     return {"value": round(statistics.median(values), 3), "range": [values[0], values[-1]]}
 
 

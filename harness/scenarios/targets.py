@@ -24,6 +24,7 @@ sys.dont_write_bytecode = True
 from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
+from reference import reference
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, summary, tail, throughput
 from tails import beginning, lingering, peak, steady
 
@@ -274,6 +275,7 @@ ROWS = [
     ("replaced", "loopback, all replicas are replaced at half the peak", 5, replaced),
     ("clients", "loopback, clients with their own connections", 3, many_clients),
     ("sessions", "loopback, clients that share connections", 3, lambda runs: many_clients(runs, shared_connections)),
+    ("reference", "loopback, against the commit that set the targets", 12, reference),
     ("crowd", "loopback, 10,000 clients, 20,000 commands/s", 4, crowd),
     ("idle", "loopback, 10,000 idle connections", 2, idle),
     ("probes", "loopback, probes of the packet size", 1, probes),
