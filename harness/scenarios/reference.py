@@ -5,6 +5,7 @@ commit reached when they were set, and the commit is measured again in turns wit
 """
 
 import functools
+import math
 import pathlib
 import subprocess
 
@@ -36,6 +37,8 @@ def build():
 
 def reference(runs):
     program, figures = build(), {}
+    # Only the runs of this build would be repeated, which would favour it.
+    runs.stolen_max = math.inf
     for clients, each, targets in LOADS:
         # Clients could not share connections then.
         load = ["--clients", clients, "--outstanding", clients * each]
