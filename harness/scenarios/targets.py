@@ -2,7 +2,7 @@
 """Measures what Synod wants to be, row by row, and compares each figure with its target.
 
     cargo build --release -p synod-harness --bin synod
-    harness/scenarios/targets.py                        # all rows: about two hours, on a quiet machine
+    harness/scenarios/targets.py                        # all rows: about three hours, on a quiet machine
     harness/scenarios/targets.py --only narrow,kills    # these rows
     harness/scenarios/targets.py --list                 # the rows, with the minutes that each takes
 
@@ -17,6 +17,7 @@ import argparse
 import functools
 import json
 import pathlib
+import shutil
 import statistics
 import sys
 
@@ -351,6 +352,8 @@ def main():
     if arguments.list:
         print("\n".join(f"{name:<16}{title:<52}{minutes:>3} min" for name, title, minutes, _ in rows))
         return 0
+    if not shutil.which(arguments.synod):
+        raise SystemExit(f"{arguments.synod} is missing: run `cargo build --release`, or name the program with --synod")
     arguments.out.mkdir(parents=True, exist_ok=True)
     path = arguments.out / "targets.json"
     report = json.loads(path.read_text()) if path.exists() else {"schema_version": 1, "rows": []}
