@@ -15,6 +15,7 @@ fn upgraded(files: &Files, former: impl Fn() -> Command, prepare: impl FnOnce())
     let mut replicas: Vec<(u8, Replica)> = (1..=3).map(|id| (id, begin(id))).collect();
     let leader = files.leader();
     let out = directory();
+    let progress = out.path().join("progress.txt");
     let load = synod()
         .args([
             "load",
@@ -33,9 +34,13 @@ fn upgraded(files: &Files, former: impl Fn() -> Command, prepare: impl FnOnce())
         .arg(out.path())
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        .stderr(Stdio::null())
+        .stderr(std::fs::File::create(&progress).expect("a file"))
         .spawn()
         .expect("the binary starts");
+    // It writes its keys first. On a slow machine, the upgrade would be over by then.
+    wait_until("the load does not begin", || {
+        std::fs::read_to_string(&progress).is_ok_and(|text| text.contains("measuring"))
+    });
     prepare();
     replicas.sort_by_key(|(id, _)| *id == leader);
     let upgraded: Vec<Replica> = replicas
