@@ -23,12 +23,6 @@ pub struct Region {
 }
 
 impl Region {
-    /// No memory at all.
-    pub const EMPTY: Region = Region {
-        address: 0,
-        bytes: 0,
-    };
-
     /// All of `value`, but not what it points to.
     pub fn of<T: ?Sized>(value: &T) -> Region {
         Region {

@@ -1,5 +1,5 @@
-//! The congestion control of all connections: Cubic (RFC 9438, as implemented by quinn), which only learns of losses
-//! that exceed those of a bad connection.
+//! The congestion control of all connections: Cubic (RFC 9438), which only learns of losses that exceed those of a bad
+//! connection.
 //!
 //! Cubic interprets every loss as a full queue. With 1 % of random loss and a round trip of 140 ms, this leaves it
 //! with a dozen packets per round trip, whatever the connection could carry. The leader's Accepts would then wait in
@@ -11,14 +11,14 @@
 //! The window also never exceeds what the path needs to be busy ([`synod_engine::flow`]). Cubic alone would fill the queue
 //! in front of the slowest link, whatever its length, and heartbeats would wait there behind values or be lost.
 
-use std::any::Any;
-use std::sync::Arc;
-use std::time::Instant;
+mod cubic;
+mod for_quinn;
 
-use quinn::congestion::{Controller, ControllerFactory, Cubic, CubicConfig};
-use quinn_proto::RttEstimator;
 use synod_engine::flow::Flow;
 use synod_engine::ids::Time;
+
+use cubic::Cubic;
+pub use for_quinn::LossTolerant;
 
 /// The same value as in BBRv3. A connection that loses more is considered congested.
 const LOSS_TOLERATED_PERCENT: u64 = 2;
@@ -32,80 +32,123 @@ const PACKETS_MIN: u64 = 10;
 /// A connection begins with this many packets and up to twice as many after each round trip, until its path is known.
 const PACKETS_FIRST: u64 = 44;
 
-/// Creates a controller for each connection.
-pub struct LossTolerant {
-    cubic: Arc<CubicConfig>,
-}
-
-impl LossTolerant {
-    pub fn new(cubic: CubicConfig) -> LossTolerant {
-        LossTolerant {
-            cubic: Arc::new(cubic),
-        }
-    }
-}
-
-impl ControllerFactory for LossTolerant {
-    fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        Box::new(Tolerant {
-            cubic: Cubic::new(Arc::clone(&self.cubic), now, current_mtu),
-            losses: Losses::new(u64::from(current_mtu)),
-            reduced_at: None,
-            path: Path::new(now, u64::from(current_mtu)),
-        })
-    }
-}
-
+/// Of one connection.
 #[derive(Clone)]
-struct Tolerant {
+pub struct Congestion {
     cubic: Cubic,
     losses: Losses,
     /// When the window was last reduced. Older losses say nothing about the current window.
-    reduced_at: Option<Instant>,
+    reduced_at: Option<Time>,
     path: Path,
+}
+
+impl Congestion {
+    pub fn new(mtu: u16) -> Congestion {
+        Congestion {
+            cubic: Cubic::default(),
+            losses: Losses::new(u64::from(mtu)),
+            reduced_at: None,
+            path: Path::new(u64::from(mtu)),
+        }
+    }
+
+    /// So many bytes may be in flight.
+    #[inline]
+    pub fn window(&self) -> u64 {
+        self.cubic.window(self.losses.mtu).min(self.path.window)
+    }
+
+    /// A packet of `bytes` that was `sent` then has arrived. `is_idle` tells that the sender had no more to send.
+    #[inline]
+    pub fn acked(
+        &mut self,
+        now: Time,
+        (sent, bytes): (Time, u64),
+        is_idle: bool,
+        round_trip_ns: u64,
+    ) {
+        self.path.acked(sent, bytes);
+        if self.is_answered(sent) {
+            return;
+        }
+        self.losses.delivered(bytes);
+        // Whether the path could take more than it may is not known.
+        let mtu = self.losses.mtu;
+        if !is_idle && self.path.window >= self.cubic.window(mtu) {
+            self.cubic.grow(now, bytes, round_trip_ns, mtu);
+        }
+    }
+
+    /// All packets of an acknowledgement have been reported, and `in_flight` bytes remain.
+    pub fn end_acks(&mut self, now: Time, in_flight: u64) {
+        let allowed = self.window();
+        self.path.end_acks(now, in_flight, allowed, self.losses.mtu);
+    }
+
+    /// Packets were lost, of which the last was `sent` then. With no bytes lost, a router has marked one.
+    pub fn congested(&mut self, now: Time, sent: Time, is_persistent: bool, lost_bytes: u64) {
+        // An explicit congestion mark from a router always counts.
+        let said = lost_bytes == 0 || is_persistent;
+        if self.is_answered(sent) || !(self.losses.lost(lost_bytes) || said) {
+            return;
+        }
+        self.cubic.reduce(now, is_persistent, self.losses.mtu);
+        // The measurement starts again. A full queue loses a tenth of the packets in a round trip, so every random
+        // loss among the next thousands of packets would otherwise look like congestion and reduce the window again.
+        self.losses = Losses::new(self.losses.mtu);
+        self.reduced_at = Some(now);
+    }
+
+    /// Packets have this size from now on.
+    pub fn set_mtu(&mut self, mtu: u16) {
+        let mtu = u64::from(mtu);
+        if std::mem::replace(&mut self.losses.mtu, mtu) != mtu {
+            self.path.window = self.path.window.max(PACKETS_FIRST * mtu);
+        }
+    }
+
+    fn is_answered(&self, sent: Time) -> bool {
+        self.reduced_at.is_some_and(|reduced_at| sent <= reduced_at)
+    }
 }
 
 /// What the path has carried lately.
 #[derive(Clone)]
 struct Path {
     flow: Flow,
-    began: Instant,
     /// What the current batch of acknowledgements covers, and when the newest packet of it was sent.
     acked_bytes: u64,
-    acked_sent: Instant,
+    acked_sent: Time,
     /// So many bytes may be in flight.
     window: u64,
 }
 
 impl Path {
-    fn new(now: Instant, mtu: u64) -> Path {
+    fn new(mtu: u64) -> Path {
         Path {
             flow: Flow::default(),
-            began: now,
             acked_bytes: 0,
-            acked_sent: now,
+            acked_sent: Time(0),
             window: PACKETS_FIRST * mtu,
         }
     }
 
-    fn acked(&mut self, sent: Instant, bytes: u64) {
+    fn acked(&mut self, sent: Time, bytes: u64) {
         self.acked_bytes += bytes;
         self.acked_sent = self.acked_sent.max(sent);
     }
 
     /// All acknowledgements of a batch have been reported. `in_flight` bytes remain, and at most `allowed` could have been.
-    fn end_acks(&mut self, now: Instant, in_flight: u64, allowed: u64, mtu: u64) {
-        let nanos = |since: Instant| now.saturating_duration_since(since).as_nanos() as u64;
+    fn end_acks(&mut self, now: Time, in_flight: u64, allowed: u64, mtu: u64) {
         let bytes = std::mem::take(&mut self.acked_bytes);
         if bytes == 0 {
             return;
         }
-        let at = Time(nanos(self.began));
         self.flow
-            .delivered(at, bytes as usize, nanos(self.acked_sent));
+            .delivered(now, bytes as usize, now.since(self.acked_sent));
         let is_full = in_flight + bytes + 2 * mtu >= allowed;
         if is_full {
-            self.flow.note_full(at);
+            self.flow.note_full(now);
         }
         let bytes_min = PACKETS_MIN * mtu;
         self.window = match self.flow.needed_bytes() {
@@ -114,94 +157,6 @@ impl Path {
             None if is_full => self.window + bytes,
             None => self.window,
         };
-    }
-}
-
-impl Tolerant {
-    fn is_answered(&self, sent: Instant) -> bool {
-        self.reduced_at.is_some_and(|reduced_at| sent <= reduced_at)
-    }
-}
-
-impl Controller for Tolerant {
-    fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
-        self.cubic.on_sent(now, bytes, last_packet_number);
-    }
-
-    fn on_ack(
-        &mut self,
-        now: Instant,
-        sent: Instant,
-        bytes: u64,
-        app_limited: bool,
-        rtt: &RttEstimator,
-    ) {
-        if !self.is_answered(sent) {
-            self.losses.delivered(bytes);
-        }
-        self.path.acked(sent, bytes);
-        // Whether the path could take more than it may is not known.
-        let is_limited = app_limited || self.path.window < self.cubic.window();
-        self.cubic.on_ack(now, sent, bytes, is_limited, rtt);
-    }
-
-    fn on_end_acks(
-        &mut self,
-        now: Instant,
-        in_flight: u64,
-        app_limited: bool,
-        largest_packet_num_acked: Option<u64>,
-    ) {
-        let allowed = self.window();
-        self.path.end_acks(now, in_flight, allowed, self.losses.mtu);
-        self.cubic
-            .on_end_acks(now, in_flight, app_limited, largest_packet_num_acked);
-    }
-
-    fn on_congestion_event(
-        &mut self,
-        now: Instant,
-        sent: Instant,
-        is_persistent_congestion: bool,
-        lost_bytes: u64,
-    ) {
-        // An explicit congestion mark from a router (with no bytes lost) always counts.
-        let said = lost_bytes == 0 || is_persistent_congestion;
-        let lost_much = !self.is_answered(sent) && self.losses.lost(lost_bytes);
-        if !lost_much && !said {
-            return;
-        }
-        let window = self.cubic.window();
-        self.cubic
-            .on_congestion_event(now, sent, is_persistent_congestion, lost_bytes);
-        // The measurement starts again. A full queue loses a tenth of the packets in a round trip, so every random
-        // loss among the next thousands of packets would otherwise look like congestion and reduce the window again.
-        if self.cubic.window() < window {
-            self.losses = Losses::new(self.losses.mtu);
-            self.reduced_at = Some(now);
-        }
-    }
-
-    fn on_mtu_update(&mut self, new_mtu: u16) {
-        self.losses.mtu = u64::from(new_mtu);
-        self.path.window = self.path.window.max(PACKETS_FIRST * u64::from(new_mtu));
-        self.cubic.on_mtu_update(new_mtu);
-    }
-
-    fn window(&self) -> u64 {
-        self.cubic.window().min(self.path.window)
-    }
-
-    fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(self.clone())
-    }
-
-    fn initial_window(&self) -> u64 {
-        self.cubic.initial_window()
-    }
-
-    fn into_any(self: Box<Self>) -> Box<dyn Any> {
-        self
     }
 }
 
@@ -248,13 +203,14 @@ impl Losses {
 #[cfg(test)]
 mod tests {
     use std::collections::VecDeque;
-    use std::time::Duration;
 
     use synod_engine::random::SplitMix64;
 
     use super::*;
 
     const MTU: u16 = 1_452;
+    const MILLISECOND: u64 = 1_000_000;
+    const SECOND: u64 = 1_000 * MILLISECOND;
 
     /// How many of `packets` random losses at a rate of `percent` are interpreted as congestion. `seed` determines the
     /// losses.
@@ -290,31 +246,24 @@ mod tests {
     }
 
     /// Of a path that is so wide that Cubic alone decides.
-    fn controller(start: Instant) -> Tolerant {
-        let mut cubic = CubicConfig::default();
-        cubic.initial_window(1 << 20);
-        let mut path = Path::new(start, u64::from(MTU));
-        path.window = u64::MAX;
-        Tolerant {
-            cubic: Cubic::new(Arc::new(cubic), start, MTU),
-            losses: Losses::new(u64::from(MTU)),
-            reduced_at: None,
-            path,
-        }
+    fn controller() -> Congestion {
+        let mut congestion = Congestion::new(MTU);
+        congestion.path.window = u64::MAX;
+        congestion
     }
 
     #[test]
     fn a_few_losses_leave_the_window_and_a_dead_path_or_a_mark_closes_it() {
-        let now = Instant::now();
-        let lose = |mut controller: Tolerant, persistent, bytes| {
+        let now = Time(0);
+        let lose = |mut controller: Congestion, persistent, bytes| {
             let before = controller.window();
-            controller.on_congestion_event(now, now, persistent, bytes);
+            controller.congested(now, now, persistent, bytes);
             controller.window() < before
         };
-        assert!(!lose(controller(now), false, u64::from(MTU)));
-        assert!(lose(controller(now), true, u64::from(MTU)));
-        assert!(lose(controller(now), false, 0));
-        assert!(lose(controller(now), false, 100 * u64::from(MTU)));
+        assert!(!lose(controller(), false, u64::from(MTU)));
+        assert!(lose(controller(), true, u64::from(MTU)));
+        assert!(lose(controller(), false, 0));
+        assert!(lose(controller(), false, 100 * u64::from(MTU)));
     }
 
     /// 10 Mbit/s with a round trip of 10 ms, on which there is always something to send.
@@ -322,15 +271,15 @@ mod tests {
     fn a_narrow_path_is_busy_and_its_queue_stays_short() {
         const SECONDS: u64 = 100;
         let packet = u64::from(MTU);
-        let start = Instant::now();
-        let mut path = Path::new(start, packet);
+        let start = Time(0);
+        let mut path = Path::new(packet);
         let (mut in_flight, mut delivered, mut queue_max) = (VecDeque::new(), 0, 0);
         let (mut now, mut free_at) = (start, start);
-        while now < start + Duration::from_secs(SECONDS) {
+        while now < Time(SECONDS * SECOND) {
             let allowed = path.window.min(1 << 20);
             while (in_flight.len() as u64 + 1) * packet < allowed {
-                free_at = free_at.max(now) + Duration::from_micros(1_162);
-                in_flight.push_back((now, free_at + Duration::from_millis(10)));
+                free_at = free_at.max(now).plus(1_162_000);
+                in_flight.push_back((now, free_at.plus(10 * MILLISECOND)));
             }
             let (sent, arrived) = in_flight.pop_front().unwrap();
             now = arrived;
@@ -339,7 +288,7 @@ mod tests {
             path.end_acks(now, left, allowed, packet);
             delivered += packet;
             // The first seconds show what the path carries.
-            if now > start + Duration::from_secs(5) {
+            if now > Time(5 * SECOND) {
                 queue_max = queue_max.max(left);
             }
         }
@@ -352,27 +301,27 @@ mod tests {
     /// One round trip loses a seventh of its packets, and many others lose one packet in a hundred.
     #[test]
     fn what_a_full_queue_lost_is_not_held_against_the_rounds_after_it() {
-        let start = Instant::now();
-        let mut tolerant = controller(start);
-        let round = |nth: u32| start + nth * Duration::from_millis(140);
+        let start = Time(0);
+        let mut tolerant = controller();
+        let round = |nth: u64| Time(nth * 140 * MILLISECOND);
         let first = tolerant.window();
         tolerant.losses.delivered(1_200 * u64::from(MTU));
         for _ in 0..20 {
-            tolerant.on_congestion_event(round(1), start, false, 10 * u64::from(MTU));
+            tolerant.congested(round(1), start, false, 10 * u64::from(MTU));
         }
         let reduced = tolerant.window();
         assert!(reduced < first && reduced > first / 2, "{first}, {reduced}");
         for nth in 1..30 {
-            let sent = round(nth) + Duration::from_millis(1);
+            let sent = round(nth).plus(MILLISECOND);
             for _ in 0..3 {
                 tolerant.losses.delivered(99 * u64::from(MTU));
-                tolerant.on_congestion_event(round(nth + 1), sent, false, u64::from(MTU));
+                tolerant.congested(round(nth + 1), sent, false, u64::from(MTU));
             }
             assert_eq!(tolerant.window(), reduced, "round {nth}");
         }
         // The next full queue is noticed as quickly as the first.
         for _ in 0..20 {
-            tolerant.on_congestion_event(round(40), round(39), false, 10 * u64::from(MTU));
+            tolerant.congested(round(40), round(39), false, 10 * u64::from(MTU));
         }
         assert!(tolerant.window() < reduced);
     }

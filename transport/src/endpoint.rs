@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::congestion::CubicConfig;
+use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{
-    AckFrequencyConfig, Connection, Dir, Endpoint, EndpointConfig, IdleTimeout, MtuDiscoveryConfig,
+    AckFrequencyConfig, Connection, Endpoint, EndpointConfig, IdleTimeout, MtuDiscoveryConfig,
     TokioRuntime, TransportConfig as QuicConfig, VarInt,
 };
 use rustls::client::Resumption;
@@ -18,6 +18,7 @@ use crate::counters::Counters;
 use crate::identity::Identity;
 use crate::path::MTU_MIN;
 use crate::paths::Discovery;
+use crate::quic::{self, Accepting, Dialling, Settings};
 use crate::seeded::Seed;
 use crate::socket::GsoSocket;
 use crate::ticket_stock::TicketStock;
@@ -56,8 +57,6 @@ const INCOMING_BYTES_MAX: u64 = 16 * 1024;
 /// The total size of such packets.
 const INCOMING_TOTAL_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// Cubic's own default is 12,000 bytes for any MTU, which is less than two packets of 8,952 bytes.
-const INITIAL_WINDOW_BYTES: u64 = 1024 * 1024;
 /// After packets of the discovered size were lost, discovery waits this long before trying again.
 const MTU_BLACK_HOLE_COOLDOWN: Duration = Duration::from_secs(10);
 
@@ -78,9 +77,9 @@ const INITIAL_RTT: Duration = Duration::from_millis(25);
 /// Requests an acknowledgement for every this many packets instead of every second one. It then usually travels with an
 /// answer, instead of waking the sender. The delay remains short, because unacknowledged data occupies the send window.
 const PEER_ACK_PACKETS: u32 = 250;
-pub const PEER_ACK_DELAY: Duration = Duration::from_millis(1);
-/// The event loop keeps that delay only for parts of a frame, and waits so long for the answer to a whole one. That is beyond the next
-/// tick of most kernels, before which a sleep has to set a hardware timer twice. See docs/decisions/47-wake-ups.md.
+const PEER_ACK_DELAY: Duration = Duration::from_millis(1);
+/// The event loop asks for an acknowledgement when its window needs one, so the others may wait this long for an answer. That is beyond
+/// the next tick of most kernels, before which a sleep has to set a hardware timer twice. See docs/decisions/47-wake-ups.md.
 const ANSWERED_ACK_DELAY: Duration = Duration::from_millis(5);
 /// The same for clients. A lone command is usually answered within this time, and its client sends the next one, so that
 /// both acknowledgements travel with data instead of in packets of their own. Long replies need them sooner, because the
@@ -93,6 +92,8 @@ const CROWD_ACK_DELAY: Duration = Duration::from_millis(25);
 /// The version of QUIC that replicas speak, and one that only clients do.
 const QUIC_VERSION: u32 = 1;
 const QUIC_LAST_DRAFT: u32 = 0xff00_0022;
+
+const HAS_FIRST_SUITE: &str = "our algorithms include the one with which QUIC begins";
 
 /// Binds a socket and starts an endpoint on the current runtime. That of a replica, which has counters, also accepts
 /// connections, at this version or an earlier one.
@@ -128,35 +129,47 @@ pub fn bind(
     })
 }
 
-/// The configuration for initiating connections of one kind.
+/// The configuration with which quinn's tasks call peers.
 pub fn client_config(
     identity: &Identity,
     (role, newest): (Role, Version),
     mtu_max: u16,
 ) -> Result<quinn::ClientConfig, TransportError> {
-    let resumption = match role {
-        // A replica has few peers, which prove who they are each time.
-        Role::Peer => Resumption::disabled(),
-        Role::Client => Resumption::store(Arc::new(TicketStock::default())),
-    };
-    let crypto = tls::client_config(identity, newest.protocols(role).collect(), resumption)?;
-    let mut config = quinn::ClientConfig::new(Arc::new(crypto));
+    let crypto = tls::client_config(identity, newest.protocols(role).collect(), resumption(role))?;
+    let mut config = quinn::ClientConfig::new(for_tasks(crypto));
     config.transport_config(dialling_transport(role, Discovery::search(mtu_max)));
     Ok(config)
 }
 
+/// TLS for a connection that quinn runs from its beginning to its end.
+pub fn for_tasks(tls: Arc<rustls::ClientConfig>) -> Arc<QuicClientConfig> {
+    Arc::new(tls.try_into().expect(HAS_FIRST_SUITE))
+}
+
+/// The configuration for initiating connections without tasks. Each one gets its settings from [`for_link`] or [`for_line`].
+pub fn dialling_config(
+    identity: &Identity,
+    (role, newest): (Role, Version),
+) -> Result<quinn::ClientConfig, TransportError> {
+    let crypto = tls::client_config(identity, newest.protocols(role).collect(), resumption(role))?;
+    Ok(quinn::ClientConfig::new(Arc::new(Dialling(crypto))))
+}
+
+fn resumption(role: Role) -> Resumption {
+    match role {
+        // A replica has few peers, which prove who they are each time.
+        Role::Peer => Resumption::disabled(),
+        Role::Client => Resumption::store(Arc::new(TicketStock::default())),
+    }
+}
+
 /// The configuration of a client that only wants to know whether a replica is there. It asks for a version of QUIC that
 /// replicas do not speak, which they say without a handshake (RFC 9000, section 6). One of an earlier release accepts it.
-pub fn inquiry_config(
-    identity: &Identity,
-    mtu_max: u16,
-) -> Result<quinn::ClientConfig, TransportError> {
+pub fn inquiry_config(identity: &Identity) -> Result<quinn::ClientConfig, TransportError> {
     let protocols = Version::NEWEST.protocols(Role::Client).collect();
     let crypto = tls::client_config(identity, protocols, Resumption::disabled())?;
-    let mut config = quinn::ClientConfig::new(Arc::new(crypto));
-    config
-        .version(QUIC_LAST_DRAFT)
-        .transport_config(dialling_transport(Role::Client, Discovery::search(mtu_max)));
+    let mut config = quinn::ClientConfig::new(Arc::new(Dialling(crypto)));
+    config.version(QUIC_LAST_DRAFT);
     Ok(config)
 }
 
@@ -164,48 +177,95 @@ pub fn dialling_transport(role: Role, discovery: Discovery) -> Arc<QuicConfig> {
     Arc::new(quic_config(role, suited(role, discovery)))
 }
 
-/// The settings of a connection that the event loop initiates to a peer, on a path of which something is known.
-pub fn link_transport(discovery: Discovery) -> Arc<QuicConfig> {
-    let mut transport = quic_config(Role::Peer, discovery.between_replicas());
-    transport.ack_frequency_config(Some(patient_ack_frequency(Role::Peer, false)));
+/// The settings of a connection that the event loop initiates to a peer: those of its handshake, and those for the time after it.
+pub fn for_link(discovery: Discovery) -> (Arc<QuicConfig>, Settings) {
+    let settings = Settings {
+        keep_alive: Some(PEER_KEEP_ALIVE),
+        ..settings(Role::Peer, discovery, 0)
+    };
+    (for_handshake(quic_config(Role::Peer, discovery)), settings)
+}
+
+/// The same for the client library beside so many `others`. It leaves the idle timeout to the replica, and shows by itself that it
+/// is alive.
+pub fn for_line(discovery: Discovery, others: usize) -> (Arc<QuicConfig>, Settings) {
+    let mut transport = quic_config(Role::Client, discovery);
+    transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
+    let settings = settings(Role::Client, discovery, others);
+    (for_handshake(transport), settings)
+}
+
+/// The same for a connection that the event loop accepts beside so many `clients`. `caller` is a guess.
+pub fn for_caller(
+    caller: Role,
+    discovery: Discovery,
+    clients: usize,
+) -> (Arc<QuicConfig>, Settings) {
+    let mut transport = stranger_config(caller, discovery);
+    if clients >= CROWD_FROM {
+        transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
+    }
+    let settings = Settings {
+        send_window: u64::from(STRANGER_WINDOW_BYTES),
+        ..settings(caller, discovery, clients)
+    };
+    (for_handshake(transport), settings)
+}
+
+fn settings(role: Role, discovery: Discovery, clients: usize) -> Settings {
+    let (ack_packets, ack_delay) = match role {
+        Role::Peer => (PEER_ACK_PACKETS, ANSWERED_ACK_DELAY),
+        Role::Client if clients >= CROWD_FROM => (CLIENT_ACK_PACKETS, CROWD_ACK_DELAY),
+        Role::Client => (CLIENT_ACK_PACKETS, CLIENT_ACK_DELAY),
+    };
+    Settings {
+        discovery,
+        ack_packets: u64::from(ack_packets),
+        ack_delay,
+        keep_alive: None,
+        send_window: SEND_WINDOW_BYTES,
+    }
+}
+
+/// Quinn announces the limits, and must not attempt anything that needs the keys which it does not get.
+fn for_handshake(mut transport: QuicConfig) -> Arc<QuicConfig> {
+    transport
+        .mtu_discovery_config(None)
+        .keep_alive_interval(None)
+        .ack_frequency_config(None);
     Arc::new(transport)
 }
 
-/// The same for the client library, which leaves the idle timeout to the replica, and shows by itself that it is alive.
-pub fn line_transport(caller: Role, discovery: Discovery, is_crowded: bool) -> QuicConfig {
-    let mut transport = quic_config(caller, discovery);
-    transport
-        .ack_frequency_config(Some(patient_ack_frequency(caller, is_crowded)))
-        .max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)))
-        .keep_alive_interval(None);
-    transport
-}
-
-/// The configuration for accepting connections.
+/// The configuration with which quinn's tasks accept connections.
 pub fn server_config(
     identity: &Identity,
     (newest, mtu_max): (Version, u16),
     counters: &Arc<Counters>,
 ) -> Result<quinn::ServerConfig, TransportError> {
-    let crypto = tls::server_config(identity, newest, counters)?;
-    let mut config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
+    let crypto = QuicServerConfig::try_from(tls::server_config(identity, newest, counters)?);
+    let mut config = with_queue(Arc::new(crypto.expect(HAS_FIRST_SUITE)));
     let transport = stranger_config(Role::Peer, Discovery::search(mtu_max));
-    config
-        .transport_config(Arc::new(transport))
-        .max_incoming(INCOMING_MAX)
-        .incoming_buffer_size(INCOMING_BYTES_MAX)
-        .incoming_buffer_size_total(INCOMING_TOTAL_BYTES_MAX);
+    config.transport_config(Arc::new(transport));
     Ok(config)
 }
 
-/// The settings of a connection that the event loop accepts, on a path of which something is known. `caller` is a guess.
-pub fn accepting_transport(caller: Role, discovery: Discovery, is_crowded: bool) -> QuicConfig {
-    let mut transport = stranger_config(caller, discovery);
-    transport.ack_frequency_config(Some(patient_ack_frequency(caller, is_crowded)));
-    if is_crowded {
-        transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
-    }
-    transport
+/// The same without tasks. Each connection gets its settings from [`for_caller`].
+pub fn accepting_config(
+    identity: &Identity,
+    newest: Version,
+    counters: &Arc<Counters>,
+) -> Result<quinn::ServerConfig, TransportError> {
+    let crypto = tls::server_config(identity, newest, counters)?;
+    Ok(with_queue(Arc::new(Accepting(crypto))))
+}
+
+fn with_queue(crypto: Arc<dyn quinn::crypto::ServerConfig>) -> quinn::ServerConfig {
+    let mut config = quinn::ServerConfig::with_crypto(crypto);
+    config
+        .max_incoming(INCOMING_MAX)
+        .incoming_buffer_size(INCOMING_BYTES_MAX)
+        .incoming_buffer_size_total(INCOMING_TOTAL_BYTES_MAX);
+    config
 }
 
 fn stranger_config(caller: Role, discovery: Discovery) -> QuicConfig {
@@ -240,17 +300,14 @@ pub fn open_to_client(connection: &Connection, bytes: usize) {
 }
 
 /// [`open_to_peer`] for a connection without tasks.
-pub fn open_state_to_peer(connection: &mut quinn_proto::Connection) {
-    connection.set_max_concurrent_streams(Dir::Uni, VarInt::from_u32(UNI_STREAMS_MAX));
-    connection.set_receive_window(VarInt::from_u32(CONNECTION_WINDOW_BYTES));
-    connection.set_send_window(SEND_WINDOW_BYTES);
+pub fn open_state_to_peer(connection: &mut quic::Connection) {
+    connection.widen(UNI_STREAMS_MAX, CONNECTION_WINDOW_BYTES);
 }
 
 /// [`open_to_client`] for a connection without tasks.
-pub fn open_state_to_client(connection: &mut quinn_proto::Connection, bytes: usize) {
+pub fn open_state_to_client(connection: &mut quic::Connection, bytes: usize) {
     let window = u32::try_from(bytes.min(CLIENT_WINDOW_BYTES_MAX)).expect("a few megabytes");
-    connection.set_receive_window(VarInt::from_u32(window));
-    connection.set_send_window(u64::from(window));
+    connection.widen(0, window);
 }
 
 /// All clients may share one identity. If ids and reset tokens were derived from it, each client could terminate the
@@ -274,7 +331,7 @@ pub fn endpoint_config(
 
 fn surviving_config(identity: &Identity, seed: Option<Seed>) -> EndpointConfig {
     // Stateless resets are derived from the private key, so that they remain valid after a restart. The first packet
-    // that a peer sends on an old connection then tells it that the connection is gone, instead of an idle timeout.
+    // that a caller sends on an old connection then tells it that the connection is gone, instead of an idle timeout.
     // The key for connection ids must also survive, because quinn only answers packets whose ids it could have
     // generated.
     let secret = derived(identity, b"synod stateless reset");
@@ -318,24 +375,11 @@ fn ack_frequency(role: Role) -> AckFrequencyConfig {
     config
 }
 
-/// The same for a connection without tasks.
-fn patient_ack_frequency(role: Role, is_crowded: bool) -> AckFrequencyConfig {
-    let mut config = ack_frequency(role);
-    config.max_ack_delay(Some(match role {
-        Role::Peer => ANSWERED_ACK_DELAY,
-        Role::Client if is_crowded => CROWD_ACK_DELAY,
-        Role::Client => CLIENT_ACK_DELAY,
-    }));
-    config
-}
-
 fn quic_config(role: Role, discovery: Discovery) -> QuicConfig {
     let (idle_timeout, keep_alive) = match role {
         Role::Peer => (PEER_IDLE_TIMEOUT, PEER_KEEP_ALIVE),
         Role::Client => (CLIENT_IDLE_TIMEOUT, CLIENT_KEEP_ALIVE),
     };
-    let mut cubic = CubicConfig::default();
-    cubic.initial_window(INITIAL_WINDOW_BYTES);
     let mut mtu = MtuDiscoveryConfig::default();
     mtu.upper_bound(discovery.mtu_max)
         .minimum_change(discovery.step_min)
@@ -368,6 +412,6 @@ fn quic_config(role: Role, discovery: Discovery) -> QuicConfig {
         .allow_spin(false)
         // Without segmentation offload, throughput falls to a third.
         .enable_segmentation_offload(true)
-        .congestion_controller_factory(Arc::new(LossTolerant::new(cubic)));
+        .congestion_controller_factory(Arc::new(LossTolerant));
     config
 }

@@ -55,11 +55,6 @@ impl FrameCutter {
         self.frame_bytes_max = frame_bytes_max;
     }
 
-    /// How much has arrived of a frame that is not complete.
-    pub fn partial_bytes(&self) -> usize {
-        self.prefix_bytes + self.partial.len()
-    }
-
     /// The next complete frame without its length prefix, or `None` when `chunk` has been used up.
     pub fn cut(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, FrameError> {
         if !self.take_prefix(chunk) {

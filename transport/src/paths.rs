@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 use crate::counter::Counter;
 use crate::path::{MTU_MIN, Route};
-use crate::version::Role;
 
 /// The largest UDP payload of an Ethernet frame. If the first hop carries more than this, a later one may not.
 const ETHERNET_MTU: u16 = 1_472;
@@ -23,18 +22,13 @@ const SEARCH_PROBES: u64 = 10;
 const FOUND_LIFE: Duration = Duration::from_secs(600);
 /// The maximum number of hosts whose sizes are known.
 const HOSTS_MAX: usize = 1_024;
-/// Bytes per second that new connections may spend on large packets. Whoever receives one takes 10 ns for each byte of it,
-/// because QUIC looks at padding byte by byte. When thousands of clients come back at once, most of them remain at packets
+/// Bytes per second that new connections may spend on large packets. Whoever receives one has to decrypt all of it.
+/// When thousands of clients come back at once, most of them remain at packets
 /// of [`ETHERNET_MTU`].
 const PROBE_BYTES_PER_S: u64 = 2 * 1024 * 1024;
 
 /// The largest packet that is sent in fragments, thirteen of them. Larger ones would save little more, and lose more at once.
-pub const PACKET_BYTES_MAX: u16 = beyond(ETHERNET_MTU);
-
-/// The size from which a search that fails each time comes to `mtu` with its sixth step.
-const fn beyond(mtu: u16) -> u16 {
-    MTU_MIN + 64 * (mtu - MTU_MIN + 1) - 2
-}
+pub const PACKET_BYTES_MAX: u16 = 18_670;
 
 /// Which packet sizes a connection tries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,13 +64,13 @@ impl Discovery {
         Discovery {
             mtu_first: MTU_MIN,
             mtu_max: mtu,
-            // QUIC skips the first half if it is smaller than a step, and tries the largest size at once.
+            // Quinn skips the first half if it is smaller than a step, and tries the largest size at once.
             step_min: mtu.saturating_sub(MTU_MIN) / 2 + 1,
         }
     }
 
-    /// The same for a connection between replicas, which begins small even if the size is certain: only when its packets grow
-    /// does QUIC adapt to the path how many of them may leave at once.
+    /// The same for quinn's tasks between replicas, which begin small even if the size is certain: only when its packets grow
+    /// does quinn adapt to the path how many of them may leave at once.
     #[must_use]
     pub fn between_replicas(self) -> Discovery {
         Discovery {
@@ -85,25 +79,15 @@ impl Discovery {
         }
     }
 
-    /// The same for a connection that may send packets in fragments, if this path is narrow enough for that to pay. Whatever is
-    /// larger than `self.mtu_max` must not leave as it is.
-    pub fn with_fragments(self, role: Role) -> Option<Discovery> {
-        if !(MTU_MIN + STEP_MIN..=ETHERNET_MTU).contains(&self.mtu_max) {
-            return None;
-        }
-        let mtu_max = beyond(self.mtu_max);
-        let step_min = match role {
-            // Without fragments, it ends where it would have anyway.
-            Role::Peer => Discovery::confirm(self.mtu_max).step_min,
-            // Each probe that is dropped costs the replica a small packet or two, and there may be thousands of clients. So
-            // they try the largest size alone, and have the smallest one as long as they send little.
-            Role::Client => Discovery::confirm(mtu_max).step_min + 1,
-        };
-        Some(Discovery {
-            mtu_max,
-            step_min,
-            ..self
-        })
+    /// The same on a network that divides datagrams, where a probe would prove nothing.
+    #[must_use]
+    pub fn without_probes(self) -> Discovery {
+        Discovery::known(self.mtu_first)
+    }
+
+    /// Whether the path is so narrow that larger packets in fragments pay.
+    pub fn is_narrow(self) -> bool {
+        (MTU_MIN + STEP_MIN..=ETHERNET_MTU).contains(&self.mtu_max)
     }
 
     fn is_search(&self) -> bool {

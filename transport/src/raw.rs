@@ -2,7 +2,6 @@
 //! with any identity.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -82,7 +81,7 @@ impl RawDialler {
         let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         let protocols = Version::NEWEST.protocols(Role::Client).collect();
         let crypto = tls::client_config(identity, protocols, Resumption::disabled())?;
-        let mut config = ClientConfig::new(Arc::new(crypto));
+        let mut config = ClientConfig::new(endpoint::for_tasks(crypto));
         let discovery = Discovery::search(MTU_MIN);
         config.transport_config(endpoint::dialling_transport(Role::Client, discovery));
         Ok(RawDialler {

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::server::WebPkiClientVerifier;
@@ -21,11 +20,11 @@ pub fn server_config(
     identity: &Identity,
     newest: Version,
     counters: &Arc<Counters>,
-) -> Result<QuicServerConfig, rustls::Error> {
+) -> Result<Arc<rustls::ServerConfig>, rustls::Error> {
     let mut config = accepting(identity, newest)?;
     config.ticketer = Arc::new(Tickets::new(identity, Arc::clone(counters)));
     config.send_tls13_tickets = TICKETS_PER_HANDSHAKE;
-    QuicServerConfig::try_from(config).map_err(|error| rustls::Error::General(error.to_string()))
+    Ok(Arc::new(config))
 }
 
 /// The configuration for initiating connections. The handshake checks the server's name.
@@ -33,10 +32,10 @@ pub fn client_config(
     identity: &Identity,
     protocols: Vec<Vec<u8>>,
     resumption: Resumption,
-) -> Result<QuicClientConfig, rustls::Error> {
+) -> Result<Arc<rustls::ClientConfig>, rustls::Error> {
     let mut config = dialling(identity, protocols)?;
     config.resumption = resumption;
-    QuicClientConfig::try_from(config).map_err(|error| rustls::Error::General(error.to_string()))
+    Ok(Arc::new(config))
 }
 
 /// The same TLS over TCP, which only comparisons use: for initiating connections and for accepting them.

@@ -45,7 +45,7 @@ impl Connections {
             .client(config.cluster)
             .and_then(|_| identity.expect_alive())
             .map_err(crate::TransportError::from)?;
-        let dialling = Dialling::new(identity, config.mtu_max)?;
+        let dialling = Dialling::new(identity)?;
         let network = Arc::new(ClientNetwork::start(&config)?);
         Connections::over(network, dialling, config)
     }

@@ -73,7 +73,7 @@ impl DetachedClients {
     ) -> Result<DetachedClients, TransportError> {
         let (replica, address) = &config.replicas[0];
         let seed = Seed(config.seed);
-        let mut dialling = Dialling::new(&repeating(&config.identity), config.mtu_max)?;
+        let mut dialling = Dialling::new(&repeating(&config.identity))?;
         seed.apply_to_calls(&mut dialling.handshake);
         let whom = Whom {
             replica: *replica,

@@ -17,11 +17,11 @@ pub struct Dialling {
 }
 
 impl Dialling {
-    pub fn new(identity: &Identity, mtu_max: u16) -> Result<Dialling, TransportError> {
+    pub fn new(identity: &Identity) -> Result<Dialling, TransportError> {
         let calling = (Role::Client, Version::NEWEST);
         Ok(Dialling {
-            handshake: endpoint::client_config(identity, calling, mtu_max)?,
-            inquiry: endpoint::inquiry_config(identity, mtu_max)?,
+            handshake: endpoint::dialling_config(identity, calling)?,
+            inquiry: endpoint::inquiry_config(identity)?,
             clock: identity.clock(),
         })
     }

@@ -5,10 +5,8 @@
 
 use std::time::{Duration, Instant};
 
-use quinn_proto::coding::Codec;
-use quinn_proto::{Connection, VarInt};
-
 use crate::endpoint::{CLIENT_KEEP_ALIVE, CROWD_IDLE_TIMEOUT};
+use crate::quic::Connection;
 
 /// The time between two looks at a connection.
 pub const LOOK_EVERY: Duration = CLIENT_KEEP_ALIVE;
@@ -16,8 +14,6 @@ pub const LOOK_EVERY: Duration = CLIENT_KEEP_ALIVE;
 const TICK: Duration = Duration::from_millis(50);
 /// A replica is given up at this look, counted from the first at which it owed an answer.
 const UNANSWERED_LOOKS_MAX: u32 = 4;
-/// RFC 9000, section 18.2.
-const MAX_IDLE_TIMEOUT_ID: u64 = 1;
 
 pub struct KeepAlive {
     /// After so many looks without anything from the replica, it is sent a sign of life.
@@ -41,7 +37,7 @@ pub enum Due {
 impl KeepAlive {
     /// For a connection whose handshake is done.
     pub fn of(quic: &Connection) -> KeepAlive {
-        let announced = announced_idle_timeout(quic).unwrap_or(CROWD_IDLE_TIMEOUT);
+        let announced = quic.remote_idle_timeout().unwrap_or(CROWD_IDLE_TIMEOUT);
         KeepAlive::within(announced.min(CROWD_IDLE_TIMEOUT))
     }
 
@@ -79,22 +75,6 @@ impl KeepAlive {
 pub fn on_tick(origin: Instant, time: Instant) -> Instant {
     let since_tick = (time - origin).as_nanos() % TICK.as_nanos();
     time - Duration::from_nanos(since_tick as u64)
-}
-
-/// The idle timeout of the other side, if it has one. Quinn only shows it in the form in which it has travelled.
-fn announced_idle_timeout(quic: &Connection) -> Option<Duration> {
-    let mut parameters = Vec::new();
-    let announced = quic.crypto_session().transport_parameters().ok()??;
-    announced.write(&mut parameters);
-    let mut rest = &parameters[..];
-    let number = |bytes: &mut &[u8]| VarInt::decode(bytes).ok().map(VarInt::into_inner);
-    loop {
-        let (id, bytes) = (number(&mut rest)?, number(&mut rest)?);
-        if id == MAX_IDLE_TIMEOUT_ID {
-            return number(&mut rest).map(Duration::from_millis);
-        }
-        rest = rest.get(usize::try_from(bytes).ok()?..)?;
-    }
 }
 
 #[cfg(test)]

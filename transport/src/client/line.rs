@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quinn::ConnectionError;
-use quinn_proto::{Connection, Dir};
+use quinn_proto::Dir;
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::client::ServerMessage;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -21,6 +21,7 @@ use crate::driver::end::End;
 use crate::driver::streams::{InStream, OutStream};
 use crate::handshake::{HELLO_FRAME_BYTES_MAX, HandshakeError, Local, PATIENT_HANDSHAKE_MS};
 use crate::hello::Hello;
+use crate::quic::Connection;
 use crate::rate_limited_log;
 use crate::tickets::expect_unexpired;
 use crate::version::Role;
@@ -138,7 +139,8 @@ impl Line {
             return Ok((LOOK_EVERY, LOOK_EVERY));
         }
         // A replica that has sent anything is there and busy with others, and would have to begin again with the next attempt.
-        match received > 0 && !std::mem::replace(&mut self.was_patient, true) {
+        let is_there = received > 0 || quic.is_established();
+        match is_there && !std::mem::replace(&mut self.was_patient, true) {
             true => Ok((PATIENCE, timeout + PATIENCE)),
             false => Err(HandshakeError::TimedOut(timeout).into()),
         }
@@ -146,12 +148,12 @@ impl Line {
 
     /// TLS is done: opens the stream and says Hello. Returns how long the answer may take.
     pub fn greet(&mut self, quic: &mut Connection) -> Result<Duration, End> {
-        expect_unexpired(quic.crypto_session().peer_identity(), &self.clock)?;
+        expect_unexpired(quic.peer_identity(), &self.clock)?;
         if let Stage::Calling { streams, .. } = &mut self.stage
-            && let Some(id) = quic.streams().open(Dir::Bi)
+            && let Some(id) = quic.open(Dir::Bi)
         {
             let mut out = OutStream::new(id, QUEUE_BYTES_LIMIT, None);
-            self.local = self.local.on(quic.crypto_session().handshake_data());
+            self.local = self.local.on(quic.handshake_data());
             let has_room = out.push(&self.local.hello().encode(), &Bytes::new());
             assert!(has_room, "an empty queue accepts anything");
             *streams = Some((out, InStream::new(id, HELLO_FRAME_BYTES_MAX)));
@@ -236,8 +238,7 @@ impl Line {
                 streams: Some((out, _)),
                 ..
             } => {
-                // If it fails, so does the connection, which QUIC reports.
-                let _ = out.write(quic);
+                out.write(quic);
                 false
             }
             Stage::Up { at, .. } => self.clients.write(self.replica, *at, quic),

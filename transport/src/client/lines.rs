@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quinn_proto::{ConnectionHandle, Transmit, VarInt};
+use quinn_proto::{ConnectionHandle, Transmit};
 
 use super::keep_alive::{LOOK_EVERY, on_tick};
 use super::line::{Line, Scratch};
@@ -21,8 +21,6 @@ use crate::identity::replica_name;
 use crate::limits::FRAGMENTS_FROM_BYTES_PER_S;
 use crate::paths::Paths;
 use crate::seeded::Seed;
-use crate::settings_cache::SettingsCache;
-use crate::version::Role;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, such an answer may be lost.
 const RESPONSES_MAX: usize = 64;
@@ -46,7 +44,6 @@ pub struct Lines {
     /// The connection of each call that has not ended.
     calls: HashMap<u64, usize>,
     paths: Paths,
-    settings: SettingsCache,
     scratch: Scratch,
     responses: VecDeque<(usize, Transmit, Vec<u8>)>,
     /// When to look at clients again, numbered because several may have the same time.
@@ -65,22 +62,15 @@ impl Lines {
         now: Instant,
     ) -> Lines {
         let config = endpoint::endpoint_config(None, mtu_max, seed);
-        let quic = quinn_proto::Endpoint::new(
-            Arc::new(config),
-            None,
-            !may_fragment,
-            seed.map(Seed::bytes),
-        );
         Lines {
             now,
             began_at: now,
-            connections: Connections::new(quic),
+            connections: Connections::new(config, may_fragment, seed),
             current: None,
             read: 0,
             unread: VecDeque::new(),
             calls: HashMap::new(),
             paths,
-            settings: SettingsCache::new(endpoint::line_transport),
             scratch: Scratch::default(),
             responses: VecDeque::new(),
             alarms: BTreeMap::new(),
@@ -192,19 +182,20 @@ impl Lines {
         let discovery = self.paths.discovery(now, to.address, |_| None);
         let is_one_of_few = self.calls.len() < FRAGMENTING_MAX && self.packets_max > 1;
         let rate = is_one_of_few.then_some(FRAGMENTS_FROM_BYTES_PER_S);
-        let (discovery, fragmentation) = Fragmentation::plan(discovery, Role::Client, rate, now);
+        let (transport, settings) = endpoint::for_line(discovery, self.calls.len());
         let mut config = to.config.clone();
-        config.transport_config(self.settings.get(Role::Client, discovery, self.calls.len()));
+        config.transport_config(transport);
         match self
             .connections
             .quic
             .connect(now, config, to.address, &name)
         {
-            Ok((ConnectionHandle(at), quic)) => {
-                let timeout = to.local.timeout;
+            Ok(begun) => {
+                let (ConnectionHandle(at), timeout) = (begun.0, to.local.timeout);
                 self.calls.insert(call.number, at);
-                let connection = self.connections.insert(at, quic, Line::new(call, socket));
-                connection.fragmentation = fragmentation;
+                let line = Line::new(call, socket);
+                let connection = self.connections.insert(now, begun, settings, line);
+                connection.fragmentation = Fragmentation::of(discovery, rate, now);
                 connection.limit = Some((now + timeout, timeout));
             }
             Err(error) => {
@@ -320,7 +311,7 @@ impl Lines {
 
     fn expire(&mut self, at: usize) {
         let connection = self.connections.get_mut(at).expect("its deadline passed");
-        connection.quic.handle_timeout(self.now);
+        connection.quic.expire(self.now);
         let limit = connection.limit;
         if let Some((until, timeout)) = limit
             && until <= self.now
@@ -340,7 +331,7 @@ impl Lines {
         let Some(mut connection) = self.connections.take(at) else {
             return;
         };
-        let news = connection.news();
+        let news = connection.quic.news();
         let advanced = match news.lost {
             Some(reason) => Err(End::Lost(reason)),
             None => self.advance(at, &mut connection, news.is_connected),
@@ -385,17 +376,14 @@ impl Lines {
 
     /// Tells the replica, if it does not know, and those who use the connection.
     fn end(&mut self, connection: &mut Connection<Line>, end: End) {
-        if let Some((code, reason)) = end.farewell()
-            && !connection.quic.is_closed()
-        {
-            let code = VarInt::from_u32(code as u32);
-            connection.quic.close(self.now, code, reason.into());
+        if let Some((code, reason)) = end.farewell() {
+            connection.quic.close(self.now, code as u32, &reason);
         }
         connection.limit = None;
         self.calls.remove(&connection.stage.call);
         if connection.stage.end(end) {
             let address: SocketAddr = connection.quic.remote_address();
-            let mtu = connection.mtu();
+            let mtu = connection.quic.mtu();
             self.paths.learn(self.now, address.ip(), mtu);
         }
     }

@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quinn_proto::Connection;
 use synod_engine::ids::{IdMap, REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::wire::Frame;
 use synod_engine::wire::client::{
@@ -27,6 +26,7 @@ use super::replica::ReplicaState;
 use super::search::Search;
 use crate::address::Address;
 use crate::driver::streams::OutStream;
+use crate::quic::Connection;
 pub use footprint::Footprint;
 use leader::News;
 
@@ -182,8 +182,7 @@ impl Shared {
         let Some((_, out)) = up.filter(|(used, _)| *used == connection) else {
             return false;
         };
-        // If it fails, so does the connection, which QUIC reports.
-        let _ = out.write(quic);
+        out.write(quic);
         out.bytes() <= QUEUE_BYTES_MAX && !core.blocked.is_empty()
     }
 

@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use quinn_proto::Connection;
 use synod_engine::ids::ClientId;
 
 use super::streams::{InStream, OutStream};
@@ -12,6 +11,7 @@ use crate::counters::Counters;
 use crate::gateway::busy;
 use crate::holder::ClientIdentity;
 use crate::limits::Limits;
+use crate::quic::Connection;
 use crate::reader::FrameReadError;
 
 /// Bytes read before the arrivals and the refusals are updated.
@@ -59,8 +59,7 @@ impl ClientStream {
 
     /// Passes on as much as QUIC accepts.
     pub fn write(&mut self, quic: &mut Connection) {
-        // If it fails, so does the connection, which QUIC reports.
-        let _ = self.out.write(quic);
+        self.out.write(quic);
     }
 
     /// Reads everything that has arrived, and refuses requests for which there is no room.

@@ -1,10 +1,13 @@
 //! QUIC's endpoint with all of its connections, and lists of those that need attention.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use quinn_proto::{ConnectionHandle, DatagramEvent, Event, Incoming, Transmit};
+use quinn_proto::{
+    ConnectionHandle, DatagramEvent, EndpointConfig, EndpointEvent, Incoming, Transmit,
+};
 use synod_engine::ids::ReplicaId;
 
 use super::client::ClientStream;
@@ -18,51 +21,22 @@ use crate::cache::{Prefetch, Region};
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;
-use crate::key_regions::KeyRegions;
+use crate::quic::{self, Routes, Settings};
+use crate::seeded::Seed;
 
 pub struct Connection<S = Stage> {
-    pub quic: quinn_proto::Connection,
+    pub quic: quic::Connection,
     /// What it is used for.
     pub stage: S,
     /// When the current stage has to be over, and how long it may take.
     pub limit: Option<(Instant, Duration)>,
-    /// When to acknowledge what has arrived, if that is sooner than QUIC would.
-    pub acknowledge_at: Option<Instant>,
     /// Only if its packets may grow beyond what its path carries.
-    pub fragmentation: Option<Fragmentation>,
-    redundancy: Redundancy,
-    keys: KeyRegions,
-}
-
-/// What the other side or the time has done to a connection.
-#[derive(Default)]
-pub struct News {
-    /// TLS is done.
-    pub is_connected: bool,
-    pub lost: Option<quinn::ConnectionError>,
+    pub fragmentation: Option<Box<Fragmentation>>,
+    /// Only if its path is long.
+    redundancy: Option<Box<Redundancy>>,
 }
 
 impl<S> Connection<S> {
-    pub fn news(&mut self) -> News {
-        let mut news = News::default();
-        while let Some(event) = self.quic.poll() {
-            match event {
-                Event::Connected => news.is_connected = true,
-                Event::ConnectionLost { reason } => news.lost = Some(reason),
-                // Streams are looked at in any case.
-                Event::Stream(_) | Event::HandshakeDataReady => {}
-                Event::DatagramReceived | Event::DatagramsUnblocked => {}
-            }
-        }
-        news
-    }
-
-    /// The size of its largest datagrams.
-    pub fn mtu(&self) -> u16 {
-        let (mtu, fragmentation) = (self.quic.current_mtu(), self.fragmentation.as_ref());
-        fragmentation.map_or(mtu, |each| each.datagram_bytes(mtu))
-    }
-
     /// Writes up to `datagrams_max` datagrams to `buffer`. `spare` is an empty one, and may be exchanged for it.
     fn transmit(
         &mut self,
@@ -70,20 +44,17 @@ impl<S> Connection<S> {
         buffer: &mut Vec<u8>,
         spare: &mut Vec<u8>,
     ) -> Option<Transmit> {
-        self.keys.watch(|| {
-            let Some(fragmentation) = &mut self.fragmentation else {
-                let packets_max =
-                    packets_of(usize::from(self.quic.current_mtu())).min(datagrams_max);
-                return self.quic.poll_transmit(now, packets_max, buffer);
-            };
-            fragmentation.transmit(&mut self.quic, (now, datagrams_max), buffer, spare)
-        })
+        let Some(fragmentation) = &mut self.fragmentation else {
+            let packets_max = packets_of(usize::from(self.quic.mtu())).min(datagrams_max);
+            return self.quic.transmit(now, packets_max, buffer);
+        };
+        fragmentation.transmit(&mut self.quic, (now, datagrams_max), buffer, spare)
     }
 
     /// When something has to be done with it, even if nothing arrives.
     fn deadline(&mut self) -> Option<Instant> {
         let limit = self.limit.map(|(until, _)| until);
-        let deadlines = [self.quic.poll_timeout(), limit, self.acknowledge_at];
+        let deadlines = [self.quic.deadline(), limit];
         deadlines.into_iter().flatten().min()
     }
 }
@@ -137,7 +108,10 @@ impl Prefetch for Stage {
 /// The state of hundreds of connections does not fit into the cache of a CPU, so reading it costs more than working with
 /// it. What is looked up often is therefore kept apart from it, and a connection is worked on as rarely as possible.
 pub struct Connections<S = Stage> {
+    /// It begins handshakes, and answers packets that belong to no connection.
     pub quic: quinn_proto::Endpoint,
+    routes: Routes,
+    may_fragment: bool,
     all: Vec<Option<Box<Connection<S>>>>,
     notes: Vec<Note>,
     /// Connections to which something has happened.
@@ -171,9 +145,12 @@ pub enum Came {
 }
 
 impl<S: Prefetch> Connections<S> {
-    pub fn new(quic: quinn_proto::Endpoint) -> Connections<S> {
+    /// `may_fragment` tells whether the network may divide datagrams, so that the path's MTU cannot be discovered.
+    pub fn new(config: EndpointConfig, may_fragment: bool, seed: Option<Seed>) -> Connections<S> {
         Connections {
-            quic,
+            quic: quinn_proto::Endpoint::new(Arc::new(config), None, false, seed.map(Seed::bytes)),
+            routes: Routes::default(),
+            may_fragment,
             all: Vec::new(),
             notes: Vec::new(),
             fresh: Vec::new(),
@@ -186,16 +163,44 @@ impl<S: Prefetch> Connections<S> {
 
     /// Takes in one of the datagrams that were `received`.
     pub fn receive(&mut self, now: Instant, received: &Received, datagram: BytesMut) -> Came {
+        let (handshake, packet) = quic::split(datagram);
+        let came = handshake.map(|packets| self.pass_to_quinn(now, received, packets));
+        let Some(packet) = packet else {
+            return came.unwrap_or(Came::Nothing);
+        };
+        match (came, self.routes.find(&packet)) {
+            // All packets of a datagram belong to one connection.
+            (Some(Came::For(at)), Some(named)) if at == named => {
+                self.pass(at, now, received, packet)
+            }
+            (Some(came), _) => came,
+            (None, Some(at)) => self.pass(at, now, received, packet),
+            (None, None) => match self.routes.find_reset(received.from, &packet) {
+                Some(at) => {
+                    self.known(at).quic.receive_reset(now);
+                    Came::For(at)
+                }
+                None => self.pass_to_quinn(now, received, packet),
+            },
+        }
+    }
+
+    fn pass(&mut self, at: usize, now: Instant, received: &Received, packet: BytesMut) -> Came {
+        self.load(at);
+        let envelope = (received.from, received.ecn);
+        self.known(at).quic.receive(now, envelope, packet);
+        Came::For(at)
+    }
+
+    fn pass_to_quinn(&mut self, now: Instant, received: &Received, datagram: BytesMut) -> Came {
         let (from, to, ecn) = (received.from, received.to, received.ecn);
         let mut answer = Vec::new();
         let event = self.quic.handle(now, from, to, ecn, datagram, &mut answer);
         match event {
             Some(DatagramEvent::ConnectionEvent(ConnectionHandle(at), event)) => {
-                self.load(at);
-                let connection = self.get_mut(at).expect("QUIC knows this connection");
-                connection
-                    .keys
-                    .watch(|| connection.quic.handle_event(event));
+                let connection = self.all[at].as_deref_mut().expect("QUIC knows it");
+                connection.quic.receive_handshake(now, event);
+                self.routes.learn(at, &connection.quic);
                 Came::For(at)
             }
             Some(DatagramEvent::NewConnection(incoming)) => Came::Caller(Box::new(incoming)),
@@ -204,27 +209,34 @@ impl<S: Prefetch> Connections<S> {
         }
     }
 
-    /// Loads a connection into the cache. A packet touches most of its kilobytes.
+    fn known(&mut self, at: usize) -> &mut Connection<S> {
+        self.get_mut(at).expect("it has a route")
+    }
+
+    /// Loads a connection into the cache. A packet touches most of it.
     fn load(&mut self, at: usize) {
         if std::mem::replace(&mut self.loaded, at) != at
             && let Some(connection) = self.get(at)
         {
-            // These tell where the rest is, so they are asked for first.
-            Region::of(&connection.keys).prefetch();
-            Region::of(&connection.stage).prefetch();
             Region::of(connection).prefetch();
-            connection.keys.prefetch();
+            connection.quic.prefetch();
             connection.stage.prefetch();
-            Region::of(connection.quic.congestion_state()).prefetch();
         }
     }
 
+    /// Adds a connection whose handshake has just begun.
     pub fn insert(
         &mut self,
-        at: usize,
-        quic: quinn_proto::Connection,
+        now: Instant,
+        (ConnectionHandle(at), handshake): (ConnectionHandle, quinn_proto::Connection),
+        mut settings: Settings,
         stage: S,
     ) -> &mut Connection<S> {
+        if self.may_fragment {
+            settings.discovery = settings.discovery.without_probes();
+        }
+        let quic = quic::Connection::new(now, handshake, settings);
+        self.routes.learn(at, &quic);
         if self.all.len() <= at {
             self.all.resize_with(at + 1, || None);
             self.notes.resize(at + 1, Note::default());
@@ -234,10 +246,8 @@ impl<S: Prefetch> Connections<S> {
             quic,
             stage,
             limit: None,
-            acknowledge_at: None,
             fragmentation: None,
-            redundancy: Redundancy::default(),
-            keys: KeyRegions::of_new_connection(),
+            redundancy: None,
         }));
         self.note_event(at);
         self.get_mut(at).expect("just inserted")
@@ -256,20 +266,17 @@ impl<S: Prefetch> Connections<S> {
         self.all.get_mut(at)?.take()
     }
 
-    /// Exchanges events between a connection and QUIC's endpoint, and keeps it unless it is gone.
-    pub fn put(&mut self, at: usize, mut connection: Box<Connection<S>>) {
-        while let Some(event) = connection.quic.poll_endpoint_events() {
-            let is_last = event.is_drained();
-            if let Some(answer) = self.quic.handle_event(ConnectionHandle(at), event) {
-                connection.quic.handle_event(answer);
-            }
-            if is_last {
-                self.notes[at] = Note::default();
-                self.deadlines.remove(at);
-                return;
-            }
+    /// Keeps a connection, unless it is over.
+    pub fn put(&mut self, at: usize, connection: Box<Connection<S>>) {
+        if !connection.quic.is_over() {
+            self.all[at] = Some(connection);
+            return;
         }
-        self.all[at] = Some(connection);
+        // Until now, quinn had to keep its number and its id from others.
+        (self.quic).handle_event(ConnectionHandle(at), EndpointEvent::drained());
+        self.routes.forget(&connection.quic);
+        self.notes[at] = Note::default();
+        self.deadlines.remove(at);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (usize, &Connection<S>)> {
@@ -347,7 +354,7 @@ impl<S: Prefetch> Connections<S> {
         buffer: &mut Vec<u8>,
     ) -> Option<Transmit> {
         let connection = self.all[at].as_deref_mut().expect("it is listed");
-        let mtu = usize::from(connection.quic.current_mtu());
+        let mtu = usize::from(connection.quic.mtu());
         let transmit = connection.transmit((now, packets_max), buffer, &mut self.spare);
         match &transmit {
             // It is the turn of the others. After a short packet there is rarely another one, which is found out while
@@ -374,15 +381,19 @@ impl<S: Prefetch> Connections<S> {
         let Connection {
             quic, redundancy, ..
         } = self.get_mut(at)?;
-        let round_trip_min = quic.min_rtt();
-        let path = || PathState {
-            lost_packets: quic.stats().path.lost_packets,
-            round_trip: quic.rtt(),
-            round_trip_min,
+        // Until the handshake is done, QUIC limits what is sent to an address that may be forged. So does a challenge of one.
+        let round_trip_min = quic.round_trip_min().filter(|it| *it >= ROUND_TRIP_MIN)?;
+        let path = || {
+            let path = quic.stats().path;
+            PathState {
+                lost_packets: path.lost_packets,
+                round_trip: path.rtt,
+                round_trip_min,
+            }
         };
-        // Until the handshake is done, QUIC limits what is sent to an address that may be forged.
-        let is_long = round_trip_min >= ROUND_TRIP_MIN && !quic.is_handshaking();
-        let copies = is_long && redundancy.copies(now, transmit.size, path);
+        let redundancy = redundancy.get_or_insert_default();
+        let copies = transmit.destination == quic.remote_address()
+            && redundancy.copies(now, transmit.size, path);
         copies.then(|| (Transmit { ..*transmit }, contents[..transmit.size].to_vec()))
     }
 

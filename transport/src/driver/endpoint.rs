@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use quinn_proto::{ClientConfig, Incoming, ServerConfig, Transmit, VarInt};
+use quinn_proto::{ClientConfig, Incoming, ServerConfig, Transmit};
 use synod_engine::ids::ReplicaId;
 use synod_engine::seams::Arrival;
 
@@ -33,9 +33,9 @@ use crate::handshake_limiter::HandshakeLimiter;
 use crate::identity::{Identity, replica_name};
 use crate::limits::Limits;
 use crate::paths::{PACKET_BYTES_MAX, Paths};
+use crate::quic;
 use crate::rate_limited_log::RateLimitedLog;
 use crate::seeded::Seed;
-use crate::settings_cache::SettingsCache;
 use crate::socket_counters::packets_in;
 use crate::version::Role;
 use crate::{MTU_MIN, TransportConfig, TransportError};
@@ -56,7 +56,6 @@ pub struct Endpoint {
     /// The configurations for connections from anybody and to peers.
     accepting: ServerConfig,
     dialling: ClientConfig,
-    settings: SettingsCache,
     paths: Paths,
     local: Local,
     limits: Limits,
@@ -102,15 +101,15 @@ impl Credentials {
     /// Fails if nobody would accept the certificate.
     pub fn new(
         identity: Identity,
-        (local, mtu_max): (&Local, u16),
+        local: &Local,
         counters: &Arc<Counters>,
     ) -> Result<Credentials, TransportError> {
         let replica = local.replica.expect("only replicas accept connections");
         identity.expect_name(&replica_name(local.cluster, replica))?;
         identity.expect_alive()?;
         Ok(Credentials {
-            accepting: endpoint::server_config(&identity, (local.version, mtu_max), counters)?,
-            dialling: endpoint::client_config(&identity, (Role::Peer, local.version), mtu_max)?,
+            accepting: endpoint::accepting_config(&identity, local.version, counters)?,
+            dialling: endpoint::dialling_config(&identity, (Role::Peer, local.version))?,
             identity,
         })
     }
@@ -130,8 +129,7 @@ impl Endpoint {
             return Err(TransportError::MtuMax { mtu_max });
         }
         let local = Local::of(config);
-        let mut credentials =
-            Credentials::new(config.identity.clone(), (&local, config.mtu_max), counters)?;
+        let mut credentials = Credentials::new(config.identity.clone(), &local, counters)?;
         if let Some(seed) = seed {
             seed.apply_to_calls(&mut credentials.dialling);
             seed.apply_to_tokens(&mut credentials.accepting);
@@ -143,18 +141,14 @@ impl Endpoint {
         };
         let quic = endpoint::endpoint_config(Some(&config.identity), packet_bytes_max, seed);
         let diallers = config.callers();
-        let quic = quinn_proto::Endpoint::new(
-            Arc::new(quic),
-            Some(Arc::new(credentials.accepting.clone())),
-            !may_fragment,
-            seed.map(Seed::bytes),
-        );
+        let mut connections = Connections::new(quic, may_fragment, seed);
+        let accepting = Some(Arc::new(credentials.accepting.clone()));
+        connections.quic.set_server_config(accepting);
         Ok(Endpoint {
             now,
             identity: credentials.identity,
             accepting: credentials.accepting,
             dialling: credentials.dialling,
-            settings: SettingsCache::new(endpoint::accepting_transport),
             paths,
             local,
             limits: config.limits.clone(),
@@ -170,7 +164,7 @@ impl Endpoint {
             churn: Churn::new(now),
             responses: VecDeque::new(),
             reassembly: Reassembly::default(),
-            connections: Connections::new(quic),
+            connections,
             current: None,
             links,
             clients: Clients::default(),
@@ -388,9 +382,9 @@ impl Endpoint {
         all.map(|(at, _)| at).collect()
     }
 
-    fn manners(&self, quic: &quinn_proto::Connection) -> Manners<'_> {
+    fn manners(&self, quic: &quic::Connection) -> Manners<'_> {
         Manners {
-            local: self.local.on(quic.crypto_session().handshake_data()),
+            local: self.local.on(quic.handshake_data()),
             diallers: &self.diallers,
             limits: &self.limits,
         }
@@ -398,12 +392,7 @@ impl Endpoint {
 
     fn expire(&mut self, at: usize) {
         let connection = self.connections.get_mut(at).expect("its deadline passed");
-        connection.quic.handle_timeout(self.now);
-        let due = connection.acknowledge_at.take_if(|due| *due <= self.now);
-        if due.is_some() {
-            // QUIC can't be told to acknowledge, but does so in any packet.
-            connection.quic.ping();
-        }
+        connection.quic.expire(self.now);
         let limit = connection.limit;
         self.connections.note_event(at);
         if let Some((until, timeout)) = limit
@@ -418,7 +407,7 @@ impl Endpoint {
         let Some(mut connection) = self.connections.take(at) else {
             return;
         };
-        let news = connection.news();
+        let news = connection.quic.news();
         let advanced = match news.lost {
             Some(reason) => Err(End::Lost(reason)),
             None if news.is_connected => self.greet(at, &mut connection),
@@ -442,16 +431,13 @@ impl Endpoint {
 
     /// Tells the other side, if it does not know, and everyone here who used the connection.
     fn end(&mut self, at: usize, connection: &mut Connection, end: End) {
-        if let Some((code, reason)) = end.farewell()
-            && !connection.quic.is_closed()
-        {
-            let code = VarInt::from_u32(code as u32);
-            connection.quic.close(self.now, code, reason.into());
+        if let Some((code, reason)) = end.farewell() {
+            connection.quic.close(self.now, code as u32, &reason);
         }
         connection.limit = None;
         let address = connection.quic.remote_address();
         if matches!(connection.stage, Stage::Peer(_) | Stage::Client(_)) {
-            let mtu = connection.mtu();
+            let mtu = connection.quic.mtu();
             self.paths.learn(self.now, address.ip(), mtu);
         }
         match std::mem::replace(&mut connection.stage, Stage::Closed) {

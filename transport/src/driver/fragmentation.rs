@@ -1,21 +1,17 @@
 //! When a connection makes packets larger than its path carries, and sends them in [`fragments`](super::fragments).
 //!
-//! What QUIC does for a packet costs several times as much as its encryption. TCP does that once for 64 KiB, since the kernel divides
-//! them afterwards. The same is done here while a connection sends much over a short path that loses nothing.
-//!
-//! QUIC cannot be told the size of its packets: it searches the largest one that arrives. So it is allowed to search beyond the path's
-//! limit, and its probes are either dropped here or sent in fragments. It searches anew whenever that changes.
+//! Much of what a packet costs does not depend on its size. TCP pays that once for 64 KiB, since the kernel divides them afterwards.
+//! The same is done here while a connection sends much over a short path that loses nothing.
 
 use std::time::{Duration, Instant};
 
-use quinn_proto::{Connection, Transmit};
+use quinn_proto::Transmit;
 
 use super::fragments::{cut, fragments_of};
 use super::redundancy::ROUND_TRIP_MIN;
 use crate::gso::packets_of;
-use crate::path::MTU_MIN;
 use crate::paths::Discovery;
-use crate::version::Role;
+use crate::quic::Connection;
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// One lost fragment loses its whole packet. Beyond this share, congestion control would take that for a full queue.
@@ -26,13 +22,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// A path that has carried fragments for so long is a good one again, and its next pause is the first.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
-/// Of one connection whose search for a packet size goes beyond what its path may carry.
+/// Of one connection over a narrow path.
 pub struct Fragmentation {
-    /// No larger datagram leaves.
-    datagram_bytes_max: usize,
     from_bytes_per_s: u64,
-    /// The size of fragments at most, while there are any.
-    fragment_bytes: Option<usize>,
+    /// Whether there are fragments, as of the last look.
+    is_on: bool,
     /// When they last began.
     began_at: Instant,
     /// The time of the last look, the bytes lost until then, and those sent since.
@@ -46,28 +40,16 @@ pub struct Fragmentation {
 }
 
 impl Fragmentation {
-    /// What a new connection tries instead of `discovery`, and its state if that goes beyond its path. Without a rate from which
-    /// to send fragments, it does not.
-    pub fn plan(
+    /// `None` if the path is wide, or if there is no rate from which to send fragments.
+    pub fn of(
         discovery: Discovery,
-        role: Role,
         from_bytes_per_s: Option<u64>,
         now: Instant,
-    ) -> (Discovery, Option<Fragmentation>) {
-        match discovery.with_fragments(role).zip(from_bytes_per_s) {
-            Some((beyond, rate)) => (
-                beyond,
-                Some(Fragmentation::new(discovery.mtu_max, rate, now)),
-            ),
-            None => (discovery, None),
-        }
-    }
-
-    fn new(datagram_bytes_max: u16, from_bytes_per_s: u64, now: Instant) -> Fragmentation {
-        Fragmentation {
-            datagram_bytes_max: usize::from(datagram_bytes_max),
+    ) -> Option<Box<Fragmentation>> {
+        let from_bytes_per_s = from_bytes_per_s.filter(|_| discovery.is_narrow())?;
+        Some(Box::new(Fragmentation {
             from_bytes_per_s,
-            fragment_bytes: None,
+            is_on: false,
             began_at: now,
             looked_at: now,
             lost_bytes: 0,
@@ -75,12 +57,7 @@ impl Fragmentation {
             paused_until: now,
             pause: PAUSE_FIRST,
             packet: 0,
-        }
-    }
-
-    /// The largest datagram, where QUIC has packets of `mtu` bytes.
-    pub fn datagram_bytes(&self, mtu: u16) -> u16 {
-        mtu.min(self.limit() as u16)
+        }))
     }
 
     /// Lets QUIC write packets to `buffer`, and makes datagrams of them, of which the kernel takes `datagrams_max` at once. `spare`
@@ -92,37 +69,28 @@ impl Fragmentation {
         buffer: &mut Vec<u8>,
         spare: &mut Vec<u8>,
     ) -> Option<Transmit> {
-        if now >= self.looked_at + LOOK_EVERY {
+        // The count of losses begins anew after the handshake.
+        if now >= self.looked_at + LOOK_EVERY && quic.is_established() {
             self.look(quic, now);
         }
-        let (mtu, limit) = (usize::from(quic.current_mtu()), self.limit());
-        let datagrams_max = datagrams_max.min(packets_of(mtu.min(limit)));
-        let packets_max = match mtu <= limit {
+        let (mtu, packet_bytes) = (usize::from(quic.mtu()), usize::from(quic.packet_bytes()));
+        let datagrams_max = datagrams_max.min(packets_of(mtu));
+        let packets_max = match packet_bytes <= mtu {
             true => datagrams_max,
-            false => (datagrams_max / fragments_of(mtu, limit)).max(1),
+            false => (datagrams_max / fragments_of(packet_bytes, mtu)).max(1),
         };
-        loop {
-            let mut transmit = quic.poll_transmit(now, packets_max, buffer)?;
-            let packet_bytes = transmit.segment_size.unwrap_or(transmit.size);
-            // Only a probe is larger than what QUIC has found to arrive.
-            if packet_bytes > limit.max(mtu) && self.fragment_bytes.is_none() {
-                buffer.clear();
-                continue;
-            }
-            self.sent_bytes += transmit.size as u64;
-            if packet_bytes > limit {
-                let packets = (&buffer[..transmit.size], packet_bytes);
-                transmit.segment_size = Some(cut(packets, limit, &mut self.packet, spare));
-                transmit.size = spare.len();
-                std::mem::swap(buffer, spare);
-                spare.clear();
-            }
-            return Some(transmit);
+        let mut transmit = quic.transmit(now, packets_max, buffer)?;
+        self.sent_bytes += transmit.size as u64;
+        let packet_bytes = transmit.segment_size.unwrap_or(transmit.size);
+        // At other times, what is larger is a probe of the path itself.
+        if packet_bytes > mtu && quic.is_outgrowing() {
+            let packets = (&buffer[..transmit.size], packet_bytes);
+            transmit.segment_size = Some(cut(packets, mtu, &mut self.packet, spare));
+            transmit.size = spare.len();
+            std::mem::swap(buffer, spare);
+            spare.clear();
         }
-    }
-
-    fn limit(&self) -> usize {
-        self.fragment_bytes.unwrap_or(self.datagram_bytes_max)
+        Some(transmit)
     }
 
     /// Begins or ends, by what was sent and lost since the last look.
@@ -131,28 +99,24 @@ impl Fragmentation {
         let sent = std::mem::take(&mut self.sent_bytes);
         let lost_ever = quic.stats().path.lost_bytes;
         let lost = lost_ever - std::mem::replace(&mut self.lost_bytes, lost_ever);
-        if self.fragment_bytes.is_some() {
-            if 100 * lost > LOST_PERCENT_MAX * sent {
-                self.fragment_bytes = None;
+        if self.is_on {
+            let is_lossy = 100 * lost > LOST_PERCENT_MAX * sent;
+            if is_lossy || !quic.is_outgrowing() {
+                self.is_on = false;
                 if now >= self.began_at + FORGIVEN_AFTER {
                     self.pause = PAUSE_FIRST;
                 }
                 self.paused_until = now + self.pause;
                 self.pause = (2 * self.pause).min(PAUSE_MAX);
-                quic.path_changed(now);
+                quic.set_outgrowing(now, false);
             }
             return;
         }
         let is_heavy = sent as f64 >= self.from_bytes_per_s as f64 * elapsed.as_secs_f64();
-        // A new search also forgets round trip and window, which takes a long path many round trips to learn again.
-        let is_good = lost == 0 && quic.min_rtt() < ROUND_TRIP_MIN && !quic.is_handshaking();
-        if is_heavy && is_good && now >= self.paused_until {
-            // If no size has been confirmed, the next probe does that for its fragments.
-            let confirmed = Some(quic.current_mtu()).filter(|mtu| *mtu > MTU_MIN);
-            let bytes = confirmed.map_or(usize::MAX, usize::from);
-            self.fragment_bytes = Some(bytes.min(self.datagram_bytes_max));
-            self.began_at = now;
-            quic.path_changed(now);
+        let is_short = quic.round_trip_min().is_some_and(|it| it < ROUND_TRIP_MIN);
+        if is_heavy && is_short && lost == 0 && now >= self.paused_until {
+            quic.set_outgrowing(now, true);
+            (self.is_on, self.began_at) = (quic.is_outgrowing(), now);
         }
     }
 }

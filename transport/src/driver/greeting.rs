@@ -2,18 +2,19 @@
 //! certificate and its Hello have identified it.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use quinn_proto::{Connection, Dir};
+use quinn_proto::Dir;
 use rustls::pki_types::CertificateDer;
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::Lane;
 
 use super::streams::{InStream, OutStream};
 use crate::handshake::{
-    HELLO_FRAME_BYTES_MAX, HandshakeError, Local, check_certificate, lane_byte, lane_of, priority,
+    HELLO_FRAME_BYTES_MAX, HandshakeError, Local, check_certificate, lane_byte, lane_of,
 };
 use crate::hello::{Hello, HelloError, Peer};
 use crate::identity::replica_name;
 use crate::limits::Limits;
+use crate::quic::Connection;
 use crate::terms::Terms;
 use crate::version::Role;
 
@@ -97,7 +98,7 @@ impl PeerGreeting {
         manners: &Manners,
     ) -> Result<Option<(ReplicaId, Terms)>, HandshakeError> {
         if self.control.is_none() {
-            let stream = quic.streams().accept(Dir::Uni);
+            let stream = quic.accept(Dir::Uni);
             self.control = stream.map(|id| InStream::new(id, HELLO_FRAME_BYTES_MAX));
         }
         let Some(control) = &mut self.control else {
@@ -142,13 +143,12 @@ impl PeerGreeting {
         Ok(peer)
     }
 
+    /// They are sent in the order in which they are opened, so Control overtakes Data, and both overtake Bulk.
     fn open_lanes(&mut self, quic: &mut Connection, manners: &Manners) {
         while let Some(lane) = Lane::ALL.get(self.out.len()).copied() {
-            let Some(id) = quic.streams().open(Dir::Uni) else {
+            let Some(id) = quic.open(Dir::Uni) else {
                 return;
             };
-            let set = quic.send_stream(id).set_priority(priority(lane));
-            assert!(set.is_ok(), "a stream just opened is open");
             let bytes_max = manners.limits.lane_queue_bytes_max(lane);
             let mut stream = OutStream::new(id, bytes_max, None);
             let mut first = BytesMut::new();
@@ -165,8 +165,7 @@ impl PeerGreeting {
     /// Passes on what has been said so far.
     pub fn write(&mut self, quic: &mut Connection) {
         for stream in &mut self.out {
-            // If it fails, so does the connection, which QUIC reports.
-            let _ = stream.write(quic);
+            stream.write(quic);
         }
     }
 }
@@ -185,7 +184,7 @@ impl ClientGreeting {
         manners: &Manners,
     ) -> Result<Option<InStream>, HandshakeError> {
         if self.stream.is_none() {
-            let stream = quic.streams().accept(Dir::Bi);
+            let stream = quic.accept(Dir::Bi);
             self.stream = stream.map(|id| InStream::new(id, HELLO_FRAME_BYTES_MAX));
         }
         let Some(stream) = &mut self.stream else {
@@ -202,7 +201,7 @@ impl ClientGreeting {
 
 /// The certificate presented by the other side.
 pub fn peer_certificate(quic: &Connection) -> Option<CertificateDer<'static>> {
-    let chain = quic.crypto_session().peer_identity()?;
+    let chain = quic.peer_identity()?;
     let chain = chain.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     chain.first().cloned()
 }

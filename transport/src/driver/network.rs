@@ -91,7 +91,6 @@ impl DirectNetwork {
         let renewals = Renewals::new(
             config.identity.clone(),
             Local::of(config),
-            config.mtu_max,
             Arc::clone(&counters),
         );
         Ok(DirectNetwork {

@@ -1,7 +1,7 @@
 //! The lanes of an identified peer.
 
 use bytes::Bytes;
-use quinn_proto::{Connection, Dir};
+use quinn_proto::Dir;
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::{Frame, Lane};
 
@@ -10,6 +10,7 @@ use super::streams::{InStream, OutStream};
 use crate::arrivals::Arrivals;
 use crate::counters::{Counters, lane_index};
 use crate::handshake::lane_of;
+use crate::quic::Connection;
 use crate::reader::FrameReadError;
 
 /// Bytes read from a lane before looking again for room among the arrivals.
@@ -68,20 +69,13 @@ impl PeerStreams {
     /// Passes on as much as QUIC accepts, Control first.
     pub fn write(&mut self, quic: &mut Connection) {
         for stream in &mut self.out {
-            // If it fails, so does the connection, which QUIC reports.
-            let _ = stream.write(quic);
+            stream.write(quic);
         }
     }
 
     /// The number of frames that QUIC has not accepted yet.
     pub fn frames(&self) -> u64 {
         self.out.iter().map(OutStream::frames).sum()
-    }
-
-    /// How much has been read of frames that are not complete.
-    pub fn partial_bytes(&self) -> usize {
-        let streams = self.input.iter().map(|lane| &lane.stream);
-        streams.map(InStream::partial_bytes).sum()
     }
 
     /// Whether frames are waiting for room among the arrivals.
@@ -102,7 +96,7 @@ impl PeerStreams {
             self.has_dropped = false;
             arrivals.push_link_ready(self.peer);
         }
-        while let Some(id) = quic.streams().accept(Dir::Uni) {
+        while let Some(id) = quic.accept(Dir::Uni) {
             self.input.push(InLane {
                 lane: None,
                 stream: InStream::new(id, frame_bytes_max),

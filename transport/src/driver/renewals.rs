@@ -15,7 +15,6 @@ pub struct Renewals {
     /// Whether the loop has to look at `state`.
     news: AtomicBool,
     local: Local,
-    mtu_max: u16,
     counters: Arc<Counters>,
 }
 
@@ -25,12 +24,7 @@ struct State {
 }
 
 impl Renewals {
-    pub fn new(
-        identity: Identity,
-        local: Local,
-        mtu_max: u16,
-        counters: Arc<Counters>,
-    ) -> Renewals {
+    pub fn new(identity: Identity, local: Local, counters: Arc<Counters>) -> Renewals {
         Renewals {
             state: Mutex::new(State {
                 identity,
@@ -38,7 +32,6 @@ impl Renewals {
             }),
             news: AtomicBool::new(false),
             local,
-            mtu_max,
             counters,
         }
     }
@@ -62,11 +55,7 @@ impl Renewals {
 impl Renewable for Renewals {
     /// Has the loop use `identity` from its next turn on.
     fn renew(&self, identity: Identity) -> Result<(), TransportError> {
-        let credentials = Credentials::new(
-            identity.clone(),
-            (&self.local, self.mtu_max),
-            &self.counters,
-        )?;
+        let credentials = Credentials::new(identity.clone(), &self.local, &self.counters)?;
         let mut state = self.lock();
         state.identity = identity;
         state.credentials = Some(credentials);

@@ -1,9 +1,10 @@
 //! The two ends of a stream: frames that QUIC has not accepted yet, and frames cut from what it delivers.
 
 use bytes::{Buf, Bytes};
-use quinn_proto::{ReadError, StreamId, WriteError};
+use quinn_proto::StreamId;
 
 use crate::frame::FrameCutter;
+use crate::quic::{Connection, Ended};
 use crate::reader::FrameReadError;
 use crate::total::Total;
 use crate::write_buffer::WriteBuffer;
@@ -66,25 +67,22 @@ impl OutStream {
         self.frames
     }
 
-    /// Passes on as much as QUIC accepts. It tells when there is room for more.
-    pub fn write(&mut self, quic: &mut quinn_proto::Connection) -> Result<(), WriteError> {
+    /// Passes on as much as QUIC accepts. There is room for more when a packet has come.
+    pub fn write(&mut self, quic: &mut Connection) {
         while self.bytes > 0 {
             if self.chunk.is_empty() {
                 self.chunk = self.buffer.take().expect("bytes are waiting");
             }
-            let mut stream = quic.send_stream(self.id);
-            let written = match stream.write_chunks(std::slice::from_mut(&mut self.chunk)) {
-                Ok(written) => written,
-                Err(WriteError::Blocked) => return Ok(()),
-                Err(error) => return Err(error),
-            };
-            self.bytes -= written.bytes;
+            let written = quic.write(self.id, &mut self.chunk);
+            if written == 0 {
+                return;
+            }
+            self.bytes -= written;
             if let Some(total) = &self.total {
-                total.sub(written.bytes);
+                total.sub(written);
             }
         }
         self.frames = 0;
-        Ok(())
     }
 }
 
@@ -117,11 +115,6 @@ impl InStream {
         self.id
     }
 
-    /// How much has been read of a frame that is not complete.
-    pub fn partial_bytes(&self) -> usize {
-        self.cutter.partial_bytes()
-    }
-
     /// Sets the maximum length, starting with the next frame.
     pub fn allow(&mut self, frame_bytes_max: usize) {
         self.cutter.allow(frame_bytes_max);
@@ -133,10 +126,7 @@ impl InStream {
     }
 
     /// The first byte of the stream, which is not part of a frame, if it has arrived.
-    pub fn byte(
-        &mut self,
-        quic: &mut quinn_proto::Connection,
-    ) -> Result<Option<u8>, FrameReadError> {
+    pub fn byte(&mut self, quic: &mut Connection) -> Result<Option<u8>, FrameReadError> {
         if self.rest.is_empty() && !self.fill(quic)? {
             return Ok(None);
         }
@@ -144,10 +134,7 @@ impl InStream {
     }
 
     /// A single frame, if it has arrived. What follows it is kept for later.
-    pub fn one(
-        &mut self,
-        quic: &mut quinn_proto::Connection,
-    ) -> Result<Option<Bytes>, FrameReadError> {
+    pub fn one(&mut self, quic: &mut Connection) -> Result<Option<Bytes>, FrameReadError> {
         loop {
             if !self.rest.is_empty()
                 && let Some(frame) = self.cutter.cut(&mut self.rest)?
@@ -163,14 +150,11 @@ impl InStream {
     /// Appends the frames that have arrived, until they have `bytes_max` bytes. Returns whether there may be more.
     pub fn many(
         &mut self,
-        quic: &mut quinn_proto::Connection,
+        quic: &mut Connection,
         bytes_max: usize,
         frames: &mut Vec<Bytes>,
     ) -> Result<bool, FrameReadError> {
         let mut bytes = 0;
-        // QUIC grants the sender credit for everything that was read when `chunks` is dropped.
-        let mut stream = quic.recv_stream(self.id);
-        let mut chunks = stream.read(true).map_err(|_| FrameReadError::Finished)?;
         loop {
             while !self.rest.is_empty()
                 && let Some(frame) = self.cutter.cut(&mut self.rest)?
@@ -181,25 +165,16 @@ impl InStream {
             if bytes >= bytes_max {
                 return Ok(true);
             }
-            match chunks.next(usize::MAX) {
-                Ok(Some(chunk)) => self.rest = chunk.bytes,
-                Err(ReadError::Blocked) => return Ok(false),
-                Ok(None) | Err(ReadError::Reset(_)) => return Err(FrameReadError::Finished),
+            if !self.fill(quic)? {
+                return Ok(false);
             }
         }
     }
 
     /// Takes the next chunk, if one has arrived.
-    fn fill(&mut self, quic: &mut quinn_proto::Connection) -> Result<bool, FrameReadError> {
-        let mut stream = quic.recv_stream(self.id);
-        let mut chunks = stream.read(true).map_err(|_| FrameReadError::Finished)?;
-        match chunks.next(usize::MAX) {
-            Ok(Some(chunk)) => {
-                self.rest = chunk.bytes;
-                Ok(true)
-            }
-            Err(ReadError::Blocked) => Ok(false),
-            Ok(None) | Err(ReadError::Reset(_)) => Err(FrameReadError::Finished),
-        }
+    fn fill(&mut self, quic: &mut Connection) -> Result<bool, FrameReadError> {
+        let chunk = quic.read(self.id);
+        let chunk = chunk.map_err(|Ended| FrameReadError::Finished)?;
+        Ok(chunk.map(|chunk| self.rest = chunk).is_some())
     }
 }

@@ -6,7 +6,6 @@ use synod_engine::ids::Ballot;
 use tokio::sync::mpsc;
 
 use super::{CLUSTER, REPLICA, address, identities, search};
-use crate::MTU_MIN;
 use crate::client::connection::Dialler;
 use crate::client::connections::local;
 use crate::client::dialling::Dialling;
@@ -32,7 +31,7 @@ impl Process {
     fn new(clients: usize) -> Process {
         let orders = Arc::new(Orders::default());
         let [_, identity] = identities();
-        let dialling = Dialling::new(&identity, MTU_MIN).expect("TLS");
+        let dialling = Dialling::new(&identity).expect("TLS");
         let of_client = |seed| {
             let clients = Arc::new(Shared::new(search(), Arc::clone(&orders)));
             let dialler = Dialler {

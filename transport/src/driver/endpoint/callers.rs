@@ -4,17 +4,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quinn_proto::{ConnectionHandle, Incoming, ServerConfig};
+use quinn_proto::{ConnectionHandle, Incoming};
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 
 use super::Endpoint;
 use crate::backoff;
-use crate::driver::connections::{Connection, Stage};
+use crate::driver::connections::Stage;
 use crate::driver::end::End;
 use crate::driver::fragmentation::Fragmentation;
 use crate::endpoint;
 use crate::handshake::{HANDSHAKE_MS, HandshakeError};
-use crate::handshake_limiter::{HandshakeRequest, Verdict};
+use crate::handshake_limiter::{HandshakePermit, HandshakeRequest, Verdict};
 use crate::identity::replica_name;
 use crate::paths::Discovery;
 use crate::rate_limited_log;
@@ -147,7 +147,6 @@ impl Endpoint {
 
     /// Begins a handshake or refuses it. Returns whether it has begun.
     fn answer(&mut self, incoming: Incoming, verdict: Verdict) -> bool {
-        let address = incoming.remote_address();
         let mut response = Vec::new();
         match verdict {
             Verdict::Accept(permit) => {
@@ -156,26 +155,7 @@ impl Endpoint {
                     true => self.was_turn_of_peer = true,
                     false => self.churn.note_handshake(self.now),
                 }
-                let (accepting, fragmentation) = self.accepting_from(address);
-                match self.connections.quic.accept(
-                    incoming,
-                    self.now,
-                    &mut response,
-                    Some(accepting),
-                ) {
-                    Ok((ConnectionHandle(at), quic)) => {
-                        let timeout = permit.handshake_max();
-                        let connection = self.connections.insert(at, quic, Stage::Called(permit));
-                        connection.fragmentation = fragmentation;
-                        connection.limit = Some((self.now + timeout, timeout));
-                    }
-                    Err(error) => {
-                        if let Some(transmit) = error.response {
-                            self.respond(transmit, response);
-                        }
-                        self.note_failed(address, &error.cause.into());
-                    }
-                }
+                self.accept(incoming, permit);
                 return true;
             }
             Verdict::Prove => {
@@ -209,33 +189,39 @@ impl Endpoint {
         }
     }
 
-    fn accepting_from(
-        &mut self,
-        address: SocketAddr,
-    ) -> (Arc<ServerConfig>, Option<Fragmentation>) {
-        let caller = match self.limiter.is_peer_address(address) {
-            true => Role::Peer,
-            false => Role::Client,
+    fn accept(&mut self, incoming: Incoming, permit: HandshakePermit) {
+        let (address, mut response) = (incoming.remote_address(), Vec::new());
+        let discovery = self.discovery(address);
+        let (caller, fragmentation) = match self.is_peer(&incoming) {
+            true => (Role::Peer, self.fragmentation(discovery)),
+            false => (Role::Client, None),
         };
-        let (discovery, fragmentation) = match caller {
-            Role::Peer => self.discovery_for_peer(address),
-            Role::Client => (self.discovery(address), None),
-        };
+        let (transport, settings) = endpoint::for_caller(caller, discovery, self.clients.len());
         let mut accepting = self.accepting.clone();
-        accepting.transport_config(self.settings.get(caller, discovery, self.clients.len()));
-        (Arc::new(accepting), fragmentation)
+        accepting.transport_config(transport);
+        let (now, accepting) = (self.now, Some(Arc::new(accepting)));
+        match (self.connections.quic).accept(incoming, now, &mut response, accepting) {
+            Ok(begun) => {
+                let (timeout, stage) = (permit.handshake_max(), Stage::Called(permit));
+                let connection = self.connections.insert(now, begun, settings, stage);
+                connection.fragmentation = fragmentation;
+                connection.limit = Some((now + timeout, timeout));
+            }
+            Err(error) => {
+                if let Some(transmit) = error.response {
+                    self.respond(transmit, response);
+                }
+                self.note_failed(address, &error.cause.into());
+            }
+        }
     }
 
-    /// Which packet sizes a new link tries, and what divides those that its path does not carry.
-    fn discovery_for_peer(&mut self, address: SocketAddr) -> (Discovery, Option<Fragmentation>) {
-        let discovery = self.discovery(address);
+    /// What divides the packets of a new link that its path does not carry.
+    fn fragmentation(&self, discovery: Discovery) -> Option<Box<Fragmentation>> {
         // Fragments leave as trains.
         let has_trains = self.packets_max > 1;
-        let from_bytes_per_s = self
-            .limits
-            .fragments_from_bytes_per_s
-            .filter(|_| has_trains);
-        Fragmentation::plan(discovery, Role::Peer, from_bytes_per_s, self.now)
+        let rate = self.limits.fragments_from_bytes_per_s;
+        Fragmentation::of(discovery, rate.filter(|_| has_trains), self.now)
     }
 
     /// Which packet sizes a new connection tries.
@@ -244,7 +230,7 @@ impl Endpoint {
         self.paths.discovery(self.now, address, |host| {
             let all = connections.iter().map(|(_, each)| each);
             let of_host = all.filter(|each| each.quic.remote_address().ip().to_canonical() == host);
-            of_host.map(Connection::mtu).max()
+            of_host.map(|each| each.quic.mtu()).max()
         })
     }
 
@@ -283,16 +269,19 @@ impl Endpoint {
 
     fn dial(&mut self, peer: ReplicaId, address: SocketAddr) {
         let name = replica_name(self.local.cluster, peer);
-        let (discovery, fragmentation) = self.discovery_for_peer(address);
+        let discovery = self.discovery(address);
+        let fragmentation = self.fragmentation(discovery);
+        let (transport, settings) = endpoint::for_link(discovery);
         let mut dialling = self.dialling.clone();
-        dialling.transport_config(endpoint::link_transport(discovery));
+        dialling.transport_config(transport);
         match self
             .connections
             .quic
             .connect(self.now, dialling, address, &name)
         {
-            Ok((ConnectionHandle(at), quic)) => {
-                let connection = self.connections.insert(at, quic, Stage::Dialled(peer));
+            Ok(begun) => {
+                let (ConnectionHandle(at), stage) = (begun.0, Stage::Dialled(peer));
+                let connection = self.connections.insert(self.now, begun, settings, stage);
                 connection.fragmentation = fragmentation;
                 let timeout = self.local.timeout;
                 connection.limit = Some((self.now + timeout, timeout));

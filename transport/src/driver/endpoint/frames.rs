@@ -176,7 +176,7 @@ impl Endpoint {
     #[cfg(test)]
     pub fn mtu(&self, peer: ReplicaId) -> Option<usize> {
         let connection = self.connections.get(self.links.connection(peer)?)?;
-        Some(usize::from(connection.mtu()))
+        Some(usize::from(connection.quic.mtu()))
     }
 
     /// The number of connections, including those that end.
@@ -198,11 +198,7 @@ impl Endpoint {
             let up = self.links.iter().filter_map(|link| link.up);
             up.filter_map(|at| self.connections.get(at))
         };
-        let stats = up().map(|connection| {
-            let mut stats = connection.quic.stats();
-            stats.path.current_mtu = connection.mtu();
-            stats
-        });
+        let stats = up().map(|connection| connection.quic.stats());
         LinkReport::of(stats).report_metrics(report);
         let otherwise = up().filter(|connection| match &connection.stage {
             Stage::Peer(streams) => streams.has_other_limits,

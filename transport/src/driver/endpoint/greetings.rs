@@ -11,7 +11,6 @@ use crate::driver::end::End;
 use crate::driver::greeting::{Greeted, PeerGreeting, peer_certificate};
 use crate::driver::peer::PeerStreams;
 use crate::driver::streams::{InStream, OutStream};
-use crate::endpoint::PEER_ACK_DELAY;
 use crate::endpoint::{open_state_to_client, open_state_to_peer};
 use crate::handshake::{client_identity, expect_one_of};
 use crate::holder::ClientIdentity;
@@ -21,7 +20,7 @@ use crate::version::{Role, Version};
 impl Endpoint {
     /// TLS is done. Now the other side has to say who it is, within a limited time.
     pub(super) fn greet(&mut self, at: usize, connection: &mut Connection) -> Result<(), End> {
-        let chain = connection.quic.crypto_session().peer_identity();
+        let chain = connection.quic.peer_identity();
         expect_unexpired(chain, &self.identity.clock())?;
         let timeout = match &connection.stage {
             Stage::Called(permit) => permit.handshake_max(),
@@ -42,7 +41,7 @@ impl Endpoint {
             Stage::Called(permit) => {
                 let leaf = peer_certificate(&connection.quic);
                 let cluster = self.local.cluster;
-                match Version::agreed(connection.quic.crypto_session().handshake_data()) {
+                match Version::agreed(connection.quic.handshake_data()) {
                     Some((Role::Peer, _)) => {
                         let greeting = Box::new(PeerGreeting::new(None));
                         connection.stage = Stage::PeerHello(greeting, Some(permit));
@@ -97,17 +96,8 @@ impl Endpoint {
                 }
                 Stage::Peer(streams) => {
                     let frame_bytes_max = self.limits.frame_bytes_max;
-                    let before = streams.partial_bytes();
                     let read =
                         streams.read(quic, frame_bytes_max, &mut self.arrivals, &self.counters);
-                    // Nothing answers a part of a frame, and its sender may lack the window for the rest.
-                    connection.acknowledge_at = match streams.partial_bytes() {
-                        0 => None,
-                        bytes if bytes == before => connection.acknowledge_at,
-                        _ => connection
-                            .acknowledge_at
-                            .or(Some(self.now + PEER_ACK_DELAY)),
-                    };
                     return read.map_err(End::Violation);
                 }
                 Stage::Client(client) => {
@@ -176,9 +166,7 @@ impl Endpoint {
         input.share(unfinished, self.limits.clients_unfinished_bytes_max);
         let queued = self.clients.queued.clone();
         let mut out = OutStream::new(input.id(), self.limits.client_queue_bytes_max, Some(queued));
-        let local = self
-            .local
-            .on(connection.quic.crypto_session().handshake_data());
+        let local = self.local.on(connection.quic.handshake_data());
         let hello = local.hello().encode();
         for first in [Some(&hello), self.clients.announcement.as_ref()] {
             let has_room = first.is_none_or(|frame| out.push(frame, &Bytes::new()));

@@ -6,6 +6,7 @@ mod client;
 mod consensus;
 mod held;
 mod leases;
+mod packets;
 mod queries;
 mod recovery;
 mod remarks;
@@ -169,6 +170,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         voters::BUGS,
         held::BUGS,
         savings::BUGS,
+        packets::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }

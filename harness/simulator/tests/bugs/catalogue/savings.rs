@@ -117,19 +117,6 @@ pub const BUGS: &[Bug] = &[
         )],
     ),
     Bug::tested(
-        "a part of a frame waits for its answer",
-        "it is acknowledged as late as a whole one, while its sender has no window left",
-        (
-            "synod-transport",
-            "a_frame_that_is_longer_than_the_window_does_not_wait_for_answers",
-        ),
-        &[edit(
-            "transport/src/driver/endpoint.rs",
-            "if «due.is_some()» {",
-            "false",
-        )],
-    ),
-    Bug::tested(
         "a replica is woken for a deadline that has moved",
         "the list of deadlines is not brought up to date before a sleep",
         (

@@ -221,7 +221,7 @@ pub const BUGS: &[Bug] = &[
         STORM,
         &[edit(
             CLIENT_LINE,
-            "received > 0 && «!std::mem::replace(&mut self.was_patient, true)»",
+            "is_there && «!std::mem::replace(&mut self.was_patient, true)»",
             "false",
         )],
     ),
@@ -287,7 +287,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             FRAGMENTATION,
-            "if «100 * lost > LOST_PERCENT_MAX * sent» {",
+            "let is_lossy = «100 * lost > LOST_PERCENT_MAX * sent»;",
             "false",
         )],
     ),

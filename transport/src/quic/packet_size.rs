@@ -1,0 +1,233 @@
+//! The size of a connection's packets: what probes have confirmed, until such packets vanish (RFC 8899).
+
+use synod_engine::ids::Time;
+
+use crate::path::MTU_MIN;
+use crate::paths::{Discovery, PACKET_BYTES_MAX};
+
+/// A size is given up when so many probes of it were lost.
+const TRIES: u8 = 3;
+/// The path has become narrower if large packets were lost so many times in a row, while small ones arrived.
+const LOSSES_MAX: u8 = 4;
+/// The next search follows after these times: when one has ended, and when the path has become narrower.
+const SEARCH_AGAIN_NS: u64 = 600_000_000_000;
+const NARROWED_PAUSE_NS: u64 = 10_000_000_000;
+
+pub struct PacketSize {
+    /// The largest datagram that is known to arrive, and the largest that would be of use.
+    mtu: u16,
+    mtu_max: u16,
+    step_min: u16,
+    search: Search,
+    /// Whether the other side takes packets of [`PACKET_BYTES_MAX`], and whether they are sent.
+    may_outgrow: bool,
+    has_outgrown: bool,
+    /// The size of the probe that is under way, if any, and how many of that size were lost before.
+    probe: Option<u16>,
+    lost_probes: u8,
+    /// How often packets of at least `suspect` bytes were lost since one of them arrived.
+    losses: u8,
+    suspect: u16,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Search {
+    Resting {
+        until: Time,
+    },
+    /// The largest size is tried first, because it is nearly always right.
+    Largest,
+    /// The distance to the largest size that is still possible is halved.
+    UpTo(u16),
+    /// For packets that leave in fragments.
+    Beyond,
+}
+
+impl PacketSize {
+    /// The other side takes packets of up to `bytes_max`.
+    pub fn new(discovery: Discovery, bytes_max: u16) -> PacketSize {
+        PacketSize {
+            mtu: discovery.mtu_first.min(bytes_max),
+            mtu_max: discovery.mtu_max.min(bytes_max),
+            step_min: discovery.step_min.max(1),
+            search: Search::Largest,
+            may_outgrow: bytes_max >= PACKET_BYTES_MAX,
+            has_outgrown: false,
+            probe: None,
+            lost_probes: 0,
+            losses: 0,
+            suspect: u16::MAX,
+        }
+    }
+
+    pub fn mtu(&self) -> u16 {
+        self.mtu
+    }
+
+    pub fn packet_bytes(&self) -> u16 {
+        match self.has_outgrown {
+            true => PACKET_BYTES_MAX,
+            false => self.mtu,
+        }
+    }
+
+    /// Whether packets may be larger than [`PacketSize::mtu`], and then have to leave in fragments.
+    pub fn is_outgrowing(&self) -> bool {
+        self.has_outgrown || self.search == Search::Beyond
+    }
+
+    /// Tries packets that are larger than the path carries, once a search has found what that is.
+    pub fn outgrow(&mut self) {
+        let is_found = self.mtu > MTU_MIN && matches!(self.search, Search::Resting { .. });
+        if self.may_outgrow && is_found {
+            self.search = Search::Beyond;
+        }
+    }
+
+    /// Returns to packets that the path carries.
+    pub fn shrink(&mut self, now: Time) {
+        if self.is_outgrowing() {
+            self.has_outgrown = false;
+            self.rest(now, SEARCH_AGAIN_NS);
+        }
+    }
+
+    /// Forgets all that is known of the path.
+    pub fn start_over(&mut self, now: Time) {
+        self.rest(now, 0);
+        (self.mtu, self.has_outgrown) = (MTU_MIN, false);
+    }
+
+    /// The size of a probe that is to be sent now.
+    #[inline]
+    pub fn next_probe(&mut self, now: Time) -> Option<u16> {
+        let bytes = match self.search {
+            Search::Resting { until } if now < until || self.has_outgrown => return None,
+            _ if self.probe.is_some() => return None,
+            Search::Resting { .. } | Search::Largest if self.mtu < self.mtu_max => {
+                self.search = Search::Largest;
+                self.mtu_max
+            }
+            Search::UpTo(high) if high - self.mtu >= self.step_min => {
+                self.mtu + (high - self.mtu).div_ceil(2)
+            }
+            Search::Beyond => PACKET_BYTES_MAX,
+            Search::Resting { .. } | Search::Largest | Search::UpTo(_) => {
+                self.rest(now, SEARCH_AGAIN_NS);
+                return None;
+            }
+        };
+        self.probe = Some(bytes);
+        self.probe
+    }
+
+    /// A probe has arrived, or is lost.
+    pub fn probed(&mut self, now: Time, bytes: u16, has_arrived: bool) {
+        if self.probe.take_if(|probe| *probe == bytes).is_none() {
+            return;
+        }
+        self.lost_probes += 1;
+        match (self.search, has_arrived) {
+            (_, false) if self.lost_probes < TRIES => return,
+            (Search::Beyond, _) => {
+                self.has_outgrown = has_arrived;
+                self.rest(now, SEARCH_AGAIN_NS);
+            }
+            (_, true) => self.mtu = bytes,
+            (_, false) => self.search = Search::UpTo(bytes - 1),
+        }
+        self.lost_probes = 0;
+    }
+
+    /// An acknowledgement has shown that packets of up to this size arrive.
+    #[inline]
+    pub fn arrived(&mut self, bytes: u16) {
+        if bytes >= self.suspect {
+            (self.losses, self.suspect) = (0, u16::MAX);
+        }
+    }
+
+    /// Packets were lost that are larger than any that has arrived after them. The smallest of them had this size.
+    pub fn lost(&mut self, now: Time, bytes: u16) {
+        // A packet of a size that has been given up says nothing about the present one.
+        if bytes <= MTU_MIN || bytes > self.packet_bytes() {
+            return;
+        }
+        (self.losses, self.suspect) = (self.losses + 1, self.suspect.min(bytes));
+        if self.losses >= LOSSES_MAX {
+            if self.suspect <= self.mtu {
+                self.mtu = MTU_MIN;
+            }
+            self.has_outgrown = false;
+            self.rest(now, NARROWED_PAUSE_NS);
+        }
+    }
+
+    fn rest(&mut self, now: Time, pause_ns: u64) {
+        let until = now.plus(pause_ns);
+        self.search = Search::Resting { until };
+        (self.probe, self.lost_probes) = (None, 0);
+        (self.losses, self.suspect) = (0, u16::MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Returns the number of probes.
+    fn search(size: &mut PacketSize, now: Time, path_mtu: u16) -> usize {
+        let probe = || {
+            let bytes = size.next_probe(now)?;
+            size.probed(now, bytes, bytes <= path_mtu);
+            Some(())
+        };
+        std::iter::from_fn(probe).take(100).count()
+    }
+
+    proptest! {
+        #[test]
+        fn a_search_ends_just_below_what_the_path_carries(path_mtu in MTU_MIN..=u16::MAX) {
+            let discovery = Discovery::search(65_000);
+            let mut size = PacketSize::new(discovery, 60_000);
+            let probes = search(&mut size, Time(0), path_mtu);
+            let best = path_mtu.min(60_000);
+            prop_assert!((best - discovery.step_min..=best).contains(&size.mtu()));
+            let probes_max = if path_mtu >= 60_000 { 1 } else { 33 };
+            prop_assert!(probes <= probes_max);
+        }
+    }
+
+    #[test]
+    fn only_losses_in_a_row_shrink_packets_and_they_grow_again_later() {
+        let mut size = PacketSize::new(Discovery::confirm(1_472), u16::MAX);
+        search(&mut size, Time(0), 1_472);
+        for arrived in [MTU_MIN, MTU_MIN, 1_472, MTU_MIN, 1_471, MTU_MIN] {
+            size.lost(Time(0), 1_472);
+            size.arrived(arrived);
+            assert_eq!(size.mtu(), 1_472);
+        }
+        size.lost(Time(0), 1_472);
+        size.shrink(Time(0));
+        size.outgrow();
+        assert_eq!(search(&mut size, Time(NARROWED_PAUSE_NS - 1), 1_472), 0);
+        assert_eq!(size.mtu(), MTU_MIN);
+        search(&mut size, Time(NARROWED_PAUSE_NS), 1_472);
+        assert_eq!(size.mtu(), 1_472);
+    }
+
+    #[test]
+    fn the_loss_of_packets_in_fragments_leaves_the_mtu() {
+        let mut size = PacketSize::new(Discovery::confirm(1_472), u16::MAX);
+        search(&mut size, Time(0), 1_472);
+        size.outgrow();
+        search(&mut size, Time(0), u16::MAX);
+        assert_eq!((size.mtu(), size.packet_bytes()), (1_472, PACKET_BYTES_MAX));
+        for _ in 0..3 * LOSSES_MAX {
+            size.lost(Time(0), PACKET_BYTES_MAX);
+        }
+        assert_eq!((size.mtu(), size.packet_bytes()), (1_472, 1_472));
+    }
+}

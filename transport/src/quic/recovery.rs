@@ -1,0 +1,342 @@
+//! Which packets are in flight, when they count as lost, and when the next one may leave (RFC 9002).
+
+use synod_engine::ids::Time;
+use synod_engine::queue::Queue;
+
+use super::frames::Ack;
+use super::pacer::Pacer;
+use super::packet_size::PacketSize;
+use super::round_trip::RoundTrip;
+use super::sent::{Contents, Sent};
+use crate::congestion::Congestion;
+use crate::path::MTU_MIN;
+
+/// A packet is lost when one has arrived that was sent so many later.
+const REORDERED_PACKETS: u64 = 3;
+/// If everything was lost for so many timeouts, congestion control begins again.
+const PERSISTENT_TIMEOUTS: u64 = 3;
+/// The packets that ask for an acknowledgement after a timeout, whatever the window says.
+const PROBES: u8 = 2;
+/// The timeout doubles so many times at most.
+const DOUBLINGS_MAX: u32 = 16;
+/// No more packets wait for their acknowledgement, apart from probes. The largest window has fewer, unless they are short.
+const SENT_MAX: usize = 16_384;
+
+pub struct Recovery {
+    /// The packets that have to be acknowledged, by their numbers. The first one has not been.
+    sent: Queue<Sent>,
+    in_flight_bytes: u64,
+    /// One more than the highest number that was acknowledged.
+    acked_end: u64,
+    last_sent_at: Time,
+    /// When the oldest packet is lost, if a later one has arrived.
+    loss_at: Option<Time>,
+    /// The timeouts since the last acknowledgement, and the probes that are owed for them.
+    timeouts: u32,
+    probes: u8,
+    /// How long the other side may delay an acknowledgement.
+    pub ack_delay_ns: u64,
+    pub round_trip: RoundTrip,
+    pub size: PacketSize,
+    congestion: Congestion,
+    pacer: Pacer,
+    /// When the pacer lets the next packet go, if it holds one back.
+    paced_until: Option<Time>,
+    /// The last packets left because there were no more, so they say nothing about what the path could take.
+    is_idle: bool,
+    /// What the other side has counted of marks (RFC 9000, section 13.4). `None` if they don't get through.
+    marks: Option<[u64; 3]>,
+    pub losses: Losses,
+}
+
+/// Since the connection began.
+#[derive(Clone, Copy, Default)]
+pub struct Losses {
+    pub packets: u64,
+    pub bytes: u64,
+    /// How often congestion control was told of losses or marks.
+    pub events: u64,
+}
+
+/// What has become of a packet.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Acked,
+    Lost,
+}
+
+/// What one acknowledgement has newly covered.
+#[derive(Default)]
+struct Acked {
+    packets: u64,
+    bytes_max: u16,
+    /// When the highest packet that it names was sent, if that is among them.
+    newest_at: Option<Time>,
+}
+
+impl Recovery {
+    pub fn new(round_trip: RoundTrip, size: PacketSize, ack_delay_ns: u64) -> Recovery {
+        Recovery {
+            sent: Queue::default(),
+            in_flight_bytes: 0,
+            acked_end: 0,
+            last_sent_at: Time(0),
+            loss_at: None,
+            timeouts: 0,
+            probes: 0,
+            ack_delay_ns,
+            round_trip,
+            congestion: Congestion::new(size.packet_bytes()),
+            size,
+            pacer: Pacer::default(),
+            paced_until: None,
+            is_idle: true,
+            marks: Some([0; 3]),
+            losses: Losses::default(),
+        }
+    }
+
+    pub fn acked_end(&self) -> u64 {
+        self.acked_end
+    }
+
+    pub fn window(&self) -> u64 {
+        self.congestion.window()
+    }
+
+    /// Whether packets should tell routers that they may mark them instead of dropping them.
+    pub fn is_markable(&self) -> bool {
+        self.marks.is_some()
+    }
+
+    /// Whether window and pacer allow another packet. It is asked only if there is something to send.
+    #[inline]
+    pub fn may_send(&mut self, now: Time) -> bool {
+        let (bytes, window) = (u64::from(self.size.packet_bytes()), self.window());
+        (self.is_idle, self.paced_until) = (false, None);
+        if self.in_flight_bytes + bytes > window || self.is_full() {
+            return false;
+        }
+        let round_trip = self.round_trip.smoothed();
+        self.paced_until = self.pacer.delay(now, bytes, window, round_trip);
+        self.paced_until.is_none()
+    }
+
+    /// Whether no further packet can be remembered.
+    pub fn is_full(&self) -> bool {
+        self.sent.len() >= SENT_MAX
+    }
+
+    /// There is nothing to send.
+    pub fn rest(&mut self) {
+        (self.is_idle, self.paced_until) = (true, None);
+    }
+
+    /// Whether a packet of the full size would fill the window, or its first half. If its acknowledgement was delayed, the path
+    /// would be idle meanwhile.
+    pub fn needs_ack(&self) -> bool {
+        let (bytes, window) = (u64::from(self.size.packet_bytes()), self.window());
+        let room = window.saturating_sub(self.in_flight_bytes);
+        room < 2 * bytes || (window / 2..window / 2 + bytes).contains(&room)
+    }
+
+    /// Whether the next packet is a probe after a timeout.
+    pub fn take_probe(&mut self) -> bool {
+        let is_due = self.probes > 0;
+        self.probes -= u8::from(is_due);
+        is_due
+    }
+
+    /// A packet has left that has to be acknowledged.
+    #[inline]
+    pub fn sent(&mut self, packet: Sent) {
+        if !packet.is_size_probe {
+            self.in_flight_bytes += u64::from(packet.bytes);
+            self.pacer.spend(u64::from(packet.bytes));
+        }
+        self.last_sent_at = packet.at;
+        self.sent.push_back(packet);
+    }
+
+    /// Takes in an acknowledgement of packets that were sent, which the other side has delayed by `delay_ns`.
+    pub fn acknowledge(
+        &mut self,
+        now: Time,
+        (ack, delay_ns): (&Ack<'_>, u64),
+        mut settle: impl FnMut(&Contents, Fate),
+    ) {
+        let is_newest = ack.newest.end > self.acked_end;
+        self.acked_end = self.acked_end.max(ack.newest.end);
+        let acked = self.mark(now, ack, &mut settle);
+        if acked.packets > 0 {
+            self.timeouts = 0;
+            self.size.arrived(acked.bytes_max);
+            self.congestion.end_acks(now, self.in_flight_bytes);
+            if let Some(sent_at) = acked.newest_at {
+                let delay_ns = delay_ns.min(self.ack_delay_ns);
+                self.round_trip.measure(now.since(sent_at), delay_ns);
+            }
+            if is_newest {
+                self.count_marks(now, ack.marks, &acked);
+            }
+        }
+        self.find_losses(now, acked.bytes_max, settle);
+    }
+
+    fn mark(
+        &mut self,
+        now: Time,
+        ack: &Ack<'_>,
+        settle: &mut impl FnMut(&Contents, Fate),
+    ) -> Acked {
+        let mut acked = Acked::default();
+        let oldest = self.sent.front().map_or(u64::MAX, |first| first.number);
+        for range in ack.ranges().take_while(|range| range.end > oldest) {
+            let first = self.sent.partition_point(|each| each.number < range.start);
+            for at in first..self.sent.len() {
+                let packet = &mut self.sent[at];
+                if packet.number >= range.end {
+                    break;
+                }
+                if std::mem::replace(&mut packet.is_acked, true) {
+                    continue;
+                }
+                acked.packets += 1;
+                acked.bytes_max = acked.bytes_max.max(packet.bytes);
+                if packet.number + 1 == ack.newest.end {
+                    acked.newest_at = Some(packet.at);
+                }
+                settle(&packet.contents, Fate::Acked);
+                if packet.is_size_probe {
+                    self.size.probed(now, packet.bytes, true);
+                    self.congestion.set_mtu(self.size.packet_bytes());
+                    continue;
+                }
+                let (bytes, round_trip) = (u64::from(packet.bytes), self.round_trip.smoothed());
+                self.in_flight_bytes -= bytes;
+                (self.congestion).acked(now, (packet.at, bytes), self.is_idle, round_trip);
+            }
+        }
+        acked
+    }
+
+    fn count_marks(&mut self, now: Time, counted: Option<[u64; 3]>, acked: &Acked) {
+        let Some([plain_before, _, congested_before]) = self.marks else {
+            return;
+        };
+        // Something on the path removes or changes marks if they don't add up.
+        self.marks = counted.filter(|&[plain, other, congested]| {
+            let have_grown = plain >= plain_before && congested >= congested_before;
+            let expected = plain_before + congested_before + acked.packets;
+            have_grown && other == 0 && plain + congested >= expected
+        });
+        if self
+            .marks
+            .is_some_and(|[.., congested]| congested > congested_before)
+        {
+            self.losses.events += 1;
+            let sent_at = acked.newest_at.unwrap_or(self.last_sent_at);
+            self.congestion.congested(now, sent_at, false, 0);
+        }
+    }
+
+    /// Removes packets from the list as long as they are acknowledged or lost. Packets of up to `arrived_bytes` have just arrived.
+    fn find_losses(
+        &mut self,
+        now: Time,
+        arrived_bytes: u16,
+        mut settle: impl FnMut(&Contents, Fate),
+    ) {
+        self.loss_at = None;
+        let (mut lost_bytes, mut lost_at, mut suspect) = (0, Time(0), u16::MAX);
+        let (mut gap_began, mut gap_ns) = (None, 0);
+        while let Some(first) = self
+            .sent
+            .front()
+            .filter(|first| first.number < self.acked_end)
+        {
+            if first.is_acked {
+                gap_began = None;
+                self.sent.pop_front();
+                continue;
+            }
+            let loss_at = first.at.plus(self.round_trip.loss_delay());
+            if now < loss_at && first.number + REORDERED_PACKETS >= self.acked_end {
+                self.loss_at = Some(loss_at);
+                break;
+            }
+            let packet = self.sent.pop_front().expect("it was just looked at");
+            settle(&packet.contents, Fate::Lost);
+            if packet.is_size_probe {
+                self.size.probed(now, packet.bytes, false);
+                continue;
+            }
+            self.losses.packets += 1;
+            (lost_bytes, lost_at) = (lost_bytes + u64::from(packet.bytes), packet.at);
+            gap_ns = gap_ns.max(packet.at.since(*gap_began.get_or_insert(packet.at)));
+            if packet.bytes > arrived_bytes.max(MTU_MIN) {
+                suspect = suspect.min(packet.bytes);
+            }
+        }
+        if lost_bytes > 0 {
+            self.in_flight_bytes -= lost_bytes;
+            self.losses.bytes += lost_bytes;
+            self.losses.events += 1;
+            self.size.lost(now, suspect);
+            self.congestion.set_mtu(self.size.packet_bytes());
+            let is_long = gap_ns > PERSISTENT_TIMEOUTS * self.timeout_ns();
+            let is_persistent = is_long && self.round_trip.is_measured();
+            (self.congestion).congested(now, lost_at, is_persistent, lost_bytes);
+        }
+    }
+
+    /// After this time an acknowledgement is overdue.
+    pub fn timeout_ns(&self) -> u64 {
+        self.round_trip.timeout() + self.ack_delay_ns
+    }
+
+    /// When [`Recovery::expire`] has something to do.
+    #[inline]
+    pub fn loss_deadline(&self) -> Option<Time> {
+        let doubled = || self.timeout_ns().saturating_mul(1 << self.timeouts);
+        let overdue_at = || (!self.sent.is_empty()).then(|| self.last_sent_at.plus(doubled()));
+        self.loss_at.or_else(overdue_at)
+    }
+
+    /// When a packet that is held back may leave.
+    pub fn paced_until(&self) -> Option<Time> {
+        self.paced_until
+    }
+
+    /// The loss deadline has passed.
+    pub fn expire(&mut self, now: Time, mut settle: impl FnMut(&Contents, Fate)) {
+        if self.loss_at.is_some() {
+            // It was overtaken by a packet or two, whose size is no longer known.
+            return self.find_losses(now, 0, settle);
+        }
+        self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
+        (self.probes, self.last_sent_at) = (PROBES, now);
+        // What fits into the probes travels with them, which saves a lone command a round trip.
+        let mut waiting = self.sent.iter();
+        let oldest = waiting.find(|packet| packet.contents.parts().next().is_some());
+        if let Some(oldest) = oldest.filter(|it| it.bytes <= u16::from(PROBES) * MTU_MIN) {
+            settle(&oldest.contents, Fate::Lost);
+        }
+    }
+
+    /// Returns to packets that the path carries.
+    pub fn shrink(&mut self, now: Time) {
+        self.size.shrink(now);
+        self.congestion.set_mtu(self.size.packet_bytes());
+    }
+
+    /// The other side has moved, and what was sent to its former address is probably lost. Only another host has another path.
+    pub fn moved(&mut self, now: Time, is_other_host: bool) {
+        (self.timeouts, self.probes) = (0, PROBES);
+        if is_other_host {
+            self.size.start_over(now);
+            self.congestion = Congestion::new(self.size.packet_bytes());
+            self.round_trip = RoundTrip::guessed(self.round_trip.smoothed());
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! The bytes of a stream from their arrival in any order until they are read.
+
+use std::collections::BTreeMap;
+
+use bytes::{Buf, Bytes};
+use quinn_proto::{TransportError, TransportErrorCode};
+use synod_engine::queue::Queue;
+
+use super::violation;
+
+/// A shorter chunk that has to wait behind another one is copied. It would keep its whole packet in memory.
+const CHUNK_BYTES_MIN: usize = 512;
+/// So is any chunk that has to wait behind so many. Each of them may keep a whole train.
+const READY_CHUNKS_MAX: usize = 64;
+/// The limit on pieces beyond a gap. A full window of the smallest packets has fewer, in whichever order they come.
+const EARLY_PIECES_MAX: usize = 4_096;
+
+pub struct RecvStream {
+    /// What can be read: these chunks, and then `tail`.
+    ready: Queue<Bytes>,
+    tail: Vec<u8>,
+    /// The offset of the first gap, and the end of all that has come.
+    ready_end: u64,
+    end: u64,
+    /// Copies of what lies beyond a gap, by their offsets. They don't overlap.
+    early: BTreeMap<u64, Vec<u8>>,
+    /// Where the stream ends, if its sender has said so.
+    last_offset: Option<u64>,
+    pub window: Window,
+}
+
+/// The sender has ended a stream, and all of it has been read.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Ended;
+
+/// How much may arrive beyond what has been read (RFC 9000, section 4).
+pub struct Window {
+    pub bytes: u64,
+    read: u64,
+    /// What the other side has been told.
+    credit: u64,
+}
+
+impl RecvStream {
+    pub fn new(window_bytes: u64) -> RecvStream {
+        RecvStream {
+            ready: Queue::default(),
+            tail: Vec::new(),
+            ready_end: 0,
+            end: 0,
+            early: BTreeMap::new(),
+            last_offset: None,
+            window: Window::new(window_bytes),
+        }
+    }
+
+    /// Takes in bytes, which may have come before. Returns by how much the stream has grown.
+    #[inline]
+    pub fn insert(&mut self, offset: u64, data: Bytes) -> Result<u64, TransportError> {
+        let end = offset + data.len() as u64;
+        self.window.check(end)?;
+        let growth = end.saturating_sub(self.end);
+        self.end += growth;
+        if offset > self.ready_end {
+            return self.keep_early(offset, &data).map(|()| growth);
+        }
+        self.append(offset, data);
+        while let Some(next) = self.early.first_entry()
+            && *next.key() <= self.ready_end
+        {
+            let (offset, piece) = next.remove_entry();
+            self.append(offset, piece.into());
+        }
+        Ok(growth)
+    }
+
+    /// `offset` is not beyond the first gap.
+    #[inline]
+    fn append(&mut self, offset: u64, mut data: Bytes) {
+        let known = self.ready_end - offset;
+        if known >= data.len() as u64 {
+            return;
+        }
+        data.advance(known as usize);
+        self.ready_end += data.len() as u64;
+        let is_short = data.len() < CHUNK_BYTES_MIN && !self.ready.is_empty();
+        if is_short || self.ready.len() >= READY_CHUNKS_MAX {
+            return self.tail.extend_from_slice(&data);
+        }
+        if !self.tail.is_empty() {
+            self.ready.push_back(std::mem::take(&mut self.tail).into());
+        }
+        self.ready.push_back(data);
+    }
+
+    #[cold]
+    fn keep_early(&mut self, mut offset: u64, mut data: &[u8]) -> Result<(), TransportError> {
+        while !data.is_empty() {
+            let next = self.early.range(offset + 1..).next();
+            let room = next.map_or(u64::MAX, |(start, _)| start - offset);
+            let (piece, rest) = data.split_at(room.min(data.len() as u64) as usize);
+            match self.early.range_mut(..=offset).next_back() {
+                Some((start, held)) if start + held.len() as u64 >= offset => {
+                    let known = held.len() - (offset - start) as usize;
+                    held.extend_from_slice(piece.get(known..).unwrap_or_default());
+                }
+                _ => _ = self.early.insert(offset, piece.to_vec()),
+            }
+            (offset, data) = (offset + piece.len() as u64, rest);
+        }
+        if self.early.len() > EARLY_PIECES_MAX {
+            let reason = "a stream has too many gaps";
+            return Err(violation(TransportErrorCode::INTERNAL_ERROR, reason));
+        }
+        Ok(())
+    }
+
+    /// Nothing is to come beyond this offset.
+    pub fn finish(&mut self, offset: u64) {
+        self.last_offset = Some(self.last_offset.map_or(offset, |last| last.min(offset)));
+    }
+
+    /// The next chunk, if one has arrived.
+    #[inline]
+    pub fn read(&mut self) -> Result<Option<Bytes>, Ended> {
+        let chunk = match self.ready.pop_front() {
+            Some(chunk) => chunk,
+            None if !self.tail.is_empty() => std::mem::take(&mut self.tail).into(),
+            None if self.last_offset.is_some_and(|last| last <= self.ready_end) => {
+                return Err(Ended);
+            }
+            None => return Ok(None),
+        };
+        self.window.consume(chunk.len());
+        Ok(Some(chunk))
+    }
+}
+
+impl Window {
+    pub fn new(bytes: u64) -> Window {
+        Window {
+            bytes,
+            read: 0,
+            credit: bytes,
+        }
+    }
+
+    /// Fails unless bytes up to `end` were allowed.
+    #[inline]
+    pub fn check(&self, end: u64) -> Result<(), TransportError> {
+        if end > self.credit {
+            let reason = "more was sent than was allowed";
+            return Err(violation(TransportErrorCode::FLOW_CONTROL_ERROR, reason));
+        }
+        Ok(())
+    }
+
+    pub fn consume(&mut self, bytes: usize) {
+        self.read += bytes as u64;
+    }
+
+    /// Whether anything was read.
+    pub fn has_moved(&self) -> bool {
+        self.read > 0
+    }
+
+    /// Whether so much was read that the sender should get new credit.
+    pub fn is_low(&self) -> bool {
+        self.read + self.bytes > self.credit + self.bytes / 8
+    }
+
+    /// The credit that the sender is told now.
+    pub fn grant(&mut self) -> u64 {
+        self.credit = self.credit.max(self.read + self.bytes);
+        self.credit
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_that_nobody_reads_keeps_few_packets_in_memory() {
+        let mut stream = RecvStream::new(1 << 20);
+        let packets: Vec<Bytes> = (0..=255).map(|nth| vec![nth; 9_000].into()).collect();
+        for (nth, packet) in (0..).zip(&packets) {
+            stream.insert(nth * 600, packet.slice(..600)).unwrap();
+        }
+        let kept = packets.iter().filter(|packet| !packet.is_unique());
+        assert_eq!(kept.count(), READY_CHUNKS_MAX);
+        let read = std::iter::from_fn(|| stream.read().unwrap()).flatten();
+        assert!(read.eq((0..=255).flat_map(|nth| [nth; 600])));
+    }
+}

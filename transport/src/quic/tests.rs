@@ -1,0 +1,195 @@
+//! Connections over a simulated path. Quinn is at the other end of most, since two ends of our own could agree on a mistake.
+
+mod hostile;
+mod pair;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quinn_proto::{ConnectionError, Dir, EcnCodepoint};
+use synod_engine::random::SplitMix64;
+
+use pair::{CALLED, CALLER, CALM, Make, Pair, Path};
+
+const SECOND: Duration = Duration::from_secs(1);
+const OURS: [Make; 2] = [Make::Ours, Make::Ours];
+const PAIRINGS: [[Make; 2]; 3] = [OURS, [Make::Ours, Make::Quinn], [Make::Quinn, Make::Ours]];
+
+/// Each end opens a stream and sends so many bytes, in chunks of any size, which have to arrive as they were.
+fn exchange(pair: &mut Pair, bytes: usize, mut meanwhile: impl FnMut(&mut Pair)) {
+    let mut random = SplitMix64::new(bytes as u64);
+    let all: Bytes = (0..bytes).map(|_| random.next_u64() as u8).collect();
+    let (mut out, mut input) = ([None; 2], [None; 2]);
+    let (mut written, mut read) = ([0; 2], [Vec::new(), Vec::new()]);
+    pair.run_until(|pair| {
+        for (at, end) in pair.ends.iter_mut().enumerate() {
+            out[at] = out[at].or_else(|| end.open(Dir::Uni));
+            input[at] = input[at].or_else(|| end.accept(Dir::Uni));
+            if let Some(id) = out[at].filter(|_| written[at] < bytes) {
+                let until = bytes.min(written[at] + (1 << random.below(19)));
+                let mut chunk = all.slice(written[at]..until);
+                end.write(id, &mut chunk);
+                written[at] = until - chunk.len();
+            }
+            if let Some(id) = input[at] {
+                end.read(id, &mut read[at]);
+            }
+        }
+        meanwhile(pair);
+        read.iter().all(|read| read.len() >= bytes)
+    });
+    assert!(read.iter().all(|read| *read == all), "{}", pair.name);
+}
+
+/// `SYNOD_SEEDS=1000` tries more.
+#[test]
+fn streams_arrive_whole_through_loss_disorder_and_new_keys() {
+    let seeds = std::env::var("SYNOD_SEEDS").map_or(8, |seeds| seeds.parse().unwrap());
+    for (seed, makes) in (0..seeds).flat_map(|seed| PAIRINGS.map(|makes| (seed, makes))) {
+        let mut random = SplitMix64::new(seed);
+        let path = Path {
+            lost_percent: random.below(12),
+            repeated_percent: random.below(6),
+            delay: Duration::from_micros(20 + random.below(5_000)),
+            jitter: Duration::from_micros(random.below(3) * random.below(2_000)),
+            mtu: [1_200, 1_472, 9_000][random.below(3) as usize],
+            ..CALM
+        };
+        let mut pair = Pair::linked(makes, seed, path);
+        exchange(&mut pair, 600_000, |pair| {
+            if random.below(50) == 0 {
+                pair.ends[random.below(2) as usize].renew_keys();
+            }
+        });
+    }
+}
+
+#[test]
+fn credit_is_renewed_even_if_packets_with_it_are_lost() {
+    for makes in PAIRINGS {
+        let mut pair = Pair::linked(makes, 1, Path { mtu: 9_000, ..CALM });
+        pair.path.lost_percent = 10;
+        exchange(&mut pair, 11 << 20, |_| {});
+    }
+}
+
+#[test]
+fn a_sender_stops_at_the_credit_of_a_receiver_that_does_not_read() {
+    for makes in PAIRINGS {
+        let mut pair = Pair::linked(makes, 2, CALM);
+        let (id, mut rest) = (
+            pair.ends[CALLED].open(Dir::Uni),
+            Bytes::from(vec![7; 5 << 20]),
+        );
+        for _ in 0..100 {
+            pair.ends[CALLED].write(id.unwrap(), &mut rest);
+            pair.run(SECOND / 100);
+        }
+        assert_eq!(rest.len(), 1 << 20, "{}", pair.name);
+        assert_eq!(pair.ends[CALLER].lost, None);
+    }
+}
+
+#[test]
+fn a_request_and_its_reply_take_one_packet_each() {
+    let mut pair = Pair::linked(OURS, 3, CALM);
+    let id = pair.ends[CALLER].open(Dir::Bi).unwrap();
+    let before = pair.sent.len();
+    for at in [CALLER, CALLED].repeat(1_000) {
+        pair.ends[at].write(id, &mut vec![1; 100].into());
+        pair.run(5 * CALM.delay);
+        let mut read = Vec::new();
+        pair.ends[1 - at].read(id, &mut read);
+        assert_eq!(read.len(), 100);
+    }
+    assert_eq!(pair.sent.len() - before, 2_000);
+}
+
+#[test]
+fn a_lone_request_that_is_lost_travels_with_the_first_probes() {
+    for bytes in [100, 1_400] {
+        let mut pair = Pair::linked(OURS, 4, CALM);
+        let id = pair.ends[CALLER].open(Dir::Bi).unwrap();
+        pair.path.lost_percent = 100;
+        pair.ends[CALLER].ours().ping();
+        pair.run(CALM.delay);
+        pair.ends[CALLER].write(id, &mut vec![1; bytes].into());
+        pair.run(CALM.delay);
+        pair.path = CALM;
+        let (before, called) = (pair.sent.len(), pair.ends[CALLED].address);
+        pair.run_until(|pair| pair.ends[CALLED].accept(Dir::Bi).is_some());
+        // The probes are acknowledged at once, and nothing had to wait for that.
+        let probes = pair.sent[before..].iter().filter(|(to, _)| *to == called);
+        assert_eq!(probes.count(), 2);
+    }
+}
+
+#[test]
+fn the_other_side_learns_why_a_connection_was_closed_even_after_a_loss() {
+    for (makes, at) in PAIRINGS
+        .into_iter()
+        .flat_map(|it| [(it, CALLER), (it, CALLED)])
+    {
+        let mut pair = Pair::linked(makes, 5, CALM);
+        pair.ends[at].close(pair.now, 7, "the certificate is revoked");
+        pair.path.lost_percent = 100;
+        pair.run(CALM.delay);
+        pair.path = CALM;
+        let id = pair.ends[1 - at].open(Dir::Uni).unwrap();
+        pair.ends[1 - at].write(id, &mut vec![1; 100].into());
+        pair.run(SECOND);
+        let told = pair.ends[1 - at].lost.as_ref().map(ToString::to_string);
+        let expected = "closed by peer: the certificate is revoked (code 7)";
+        assert_eq!(told.as_deref(), Some(expected), "{}", pair.name);
+        assert_eq!(pair.ends[at].lost, None);
+    }
+}
+
+#[test]
+fn a_quiet_link_lasts_and_a_dead_one_ends() {
+    for makes in PAIRINGS {
+        let mut pair = Pair::linked(makes, 6, CALM);
+        pair.run(60 * SECOND);
+        pair.path.lost_percent = 100;
+        pair.run(SECOND);
+        assert!(pair.ends.iter().all(|end| end.lost.is_none()));
+        pair.run(3 * SECOND);
+        let is_over = |end: &pair::End| end.lost == Some(ConnectionError::TimedOut);
+        assert!(pair.ends.iter().all(is_over), "{}", pair.name);
+    }
+}
+
+#[test]
+fn a_caller_keeps_its_connection_when_its_address_changes() {
+    for makes in PAIRINGS {
+        let mut pair = Pair::linked(makes, 7, CALM);
+        for address in ["10.0.0.1:8000", "10.0.1.1:8000"] {
+            let mut steps = 0;
+            exchange(&mut pair, 500_000, |pair| {
+                steps += 1;
+                if steps == 5 {
+                    pair.ends[CALLER].address = address.parse().unwrap();
+                }
+            });
+        }
+    }
+}
+
+#[test]
+fn marks_of_routers_close_the_window_and_are_given_up_where_they_are_erased() {
+    let after = |makes, mark| {
+        let mut pair = Pair::linked(makes, 8, CALM);
+        pair.path.mark = mark;
+        exchange(&mut pair, 1 << 20, |_| {});
+        let recovery = &pair.ends[CALLER].ours().established().recovery;
+        (recovery.window() < 30_000, recovery.is_markable())
+    };
+    for makes in [OURS, [Make::Ours, Make::Quinn]] {
+        assert_eq!(after(makes, CALM.mark), (false, true));
+        assert_eq!(
+            after(makes, |mark| mark.and(Some(EcnCodepoint::Ce))),
+            (true, true)
+        );
+        assert_eq!(after(makes, |_| None), (false, false));
+    }
+}

@@ -1,0 +1,170 @@
+//! Packets from somebody who has no keys, and from somebody who has them and breaks the rules.
+
+use std::net::SocketAddr;
+
+use proptest::prelude::*;
+use quinn_proto::{ConnectionError, Dir, TransportErrorCode as Code};
+
+use super::pair::{CALLED, CALLER, CALM, Pair};
+use super::{OURS, SECOND, exchange};
+use crate::quic::varint;
+
+/// Numbers below 64 are written as themselves, so they also serve as the bytes of a stream.
+fn frames(numbers: &[u64]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for number in numbers {
+        varint::put(&mut bytes, *number);
+    }
+    bytes
+}
+
+fn forge(pair: &mut Pair, numbers: &[u64]) -> Vec<u8> {
+    let caller = pair.ends[CALLER].ours().established();
+    caller.forge(&frames(numbers))
+}
+
+fn say(pair: &mut Pair, numbers: &[u64]) {
+    let packet = forge(pair, numbers);
+    pair.inject(CALLED, pair.ends[CALLER].address, &packet);
+}
+
+#[test]
+fn a_broken_rule_ends_the_connection_and_both_sides_know_which() {
+    let cases: [(&[u64], Code); 10] = [
+        (&[0x21], Code::FRAME_ENCODING_ERROR),
+        (&[0x0e, 0, 0, 5_000], Code::FRAME_ENCODING_ERROR),
+        (&[0x02, 1 << 20, 0, 0, 0], Code::PROTOCOL_VIOLATION),
+        (&[0x1e], Code::PROTOCOL_VIOLATION),
+        (&[0x06, 0, 1, 7], Code::PROTOCOL_VIOLATION),
+        (&[0x0e, 2, 4 << 20, 1, 7], Code::FLOW_CONTROL_ERROR),
+        (&[0x0e, 4, 0, 1, 7], Code::STREAM_LIMIT_ERROR),
+        (&[0x0e, 14, 0, 1, 7], Code::STREAM_LIMIT_ERROR),
+        (&[0x0e, 3, 0, 1, 7], Code::STREAM_STATE_ERROR),
+        (&[0x11, 2, 100], Code::STREAM_STATE_ERROR),
+    ];
+    for (numbers, code) in cases {
+        let mut pair = Pair::linked(OURS, 1, CALM);
+        say(&mut pair, numbers);
+        pair.run(SECOND);
+        match pair.ends.each_ref().map(|end| end.lost.clone()) {
+            [
+                Some(ConnectionError::ConnectionClosed(told)),
+                Some(ConnectionError::TransportError(found)),
+            ] => assert_eq!((told.error_code, found.code), (code, code), "{numbers:?}"),
+            other => panic!("{numbers:?}: {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_stranger_has_room_for_a_hello_and_no_more() {
+    for (offset, is_allowed) in [((16 << 10) - 1, true), (16 << 10, false)] {
+        let mut pair = Pair::new(OURS, 2, CALM);
+        pair.run(SECOND);
+        say(&mut pair, &[0x0e, 0, offset, 1, 7]);
+        assert_eq!(pair.ends[CALLED].lost.is_none(), is_allowed);
+    }
+}
+
+#[test]
+fn the_gaps_of_a_stream_are_limited() {
+    let mut pair = Pair::linked(OURS, 3, CALM);
+    let last = (1..10_000).find(|nth| {
+        say(&mut pair, &[0x0e, 2, 2 * nth, 1, 7]);
+        pair.ends[CALLED].lost.is_some()
+    });
+    assert_eq!(last, Some(4_097));
+}
+
+#[test]
+fn a_packet_that_is_changed_shortened_or_repeated_has_no_effect() {
+    let mut pair = Pair::linked(OURS, 4, CALM);
+    let (from, packet) = (
+        pair.ends[CALLER].address,
+        forge(&mut pair, &[0x0e, 2, 0, 1, 7]),
+    );
+    let taken = |pair: &mut Pair| pair.ends[CALLED].ours().stats().udp_rx.datagrams;
+    let before = taken(&mut pair);
+    for bit in 0..8 * packet.len() {
+        let mut changed = packet.clone();
+        changed[bit / 8] ^= 1 << (bit % 8);
+        pair.inject(CALLED, from, &changed);
+        pair.inject(CALLED, from, &packet[..bit / 8]);
+    }
+    assert_eq!(pair.ends[CALLED].accept(Dir::Uni), None);
+    pair.inject(CALLED, from, &packet);
+    pair.inject(CALLED, from, &packet);
+    assert_eq!(taken(&mut pair), before + 1);
+    assert!(pair.ends[CALLED].accept(Dir::Uni).is_some());
+}
+
+#[test]
+fn a_packet_that_is_copied_to_another_address_draws_nothing_there() {
+    let mut pair = Pair::linked(OURS, 5, CALM);
+    let (victim, packet) = (
+        SocketAddr::from(([192, 0, 2, 1], 9)),
+        forge(&mut pair, &[0x01]),
+    );
+    pair.inject(CALLED, victim, &packet);
+    say(&mut pair, &[0x1b, 1, 2, 3, 4, 5, 6, 7, 8]);
+    exchange(&mut pair, 100_000, |_| {});
+    let drawn = pair.sent.iter().filter(|(to, _)| *to == victim);
+    let drawn: usize = drawn.map(|(_, bytes)| bytes).sum();
+    assert!((1..=3 * packet.len()).contains(&drawn), "{drawn}");
+}
+
+#[test]
+fn a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever() {
+    let mut pair = Pair::linked(OURS, 7, CALM);
+    let is_followed = |nth: &u16| {
+        let from = SocketAddr::from(([10, 0, 0, 1], 1_000 + nth % 2));
+        let ping = forge(&mut pair, &[0x01]);
+        pair.inject(CALLED, from, &ping);
+        let token = pair.ends[CALLED].ours().established().token().unwrap();
+        let response = [&[0x1b][..], &token.to_be_bytes()].concat();
+        let response = pair.ends[CALLER].ours().established().forge(&response);
+        pair.inject(CALLED, from, &response);
+        let called = pair.ends[CALLED].ours();
+        while called.transmit(pair.now, 1, &mut Vec::new()).is_some() {}
+        called.remote_address() == from
+    };
+    let moves = (0..20_000).take_while(is_followed).count();
+    assert!((100..10_000).contains(&moves), "{moves}");
+}
+
+fn number() -> impl Strategy<Value = u64> {
+    prop_oneof![6 => 0..4_u64, 3 => 0..64_u64, 1 => 0..1_u64 << 62, 1 => Just((1 << 62) - 1)]
+}
+
+/// A kind with about as many numbers as it has.
+fn frame() -> impl Strategy<Value = Vec<u64>> {
+    let kinds = [
+        (2, 4),
+        (3, 7),
+        (4, 3),
+        (0x0f, 3),
+        (0x10, 1),
+        (0x11, 2),
+        (0x13, 1),
+        (0xaf, 4),
+    ];
+    let kind =
+        prop_oneof![9 => prop::sample::select(kinds.to_vec()), 1 => (0..0x20_u64, 0..9_usize)];
+    kind.prop_flat_map(|(kind, count)| {
+        prop::collection::vec(number(), count).prop_map(move |rest| [vec![kind], rest].concat())
+    })
+}
+
+proptest! {
+    #[test]
+    fn no_frames_make_a_replica_panic(packets in prop::collection::vec(frame(), 1..6)) {
+        let mut pair = Pair::linked(OURS, 6, CALM);
+        let stream = pair.ends[CALLED].open(Dir::Uni).unwrap();
+        for numbers in packets {
+            pair.ends[CALLED].write(stream, &mut vec![1; 5_000].into());
+            pair.run(CALM.delay);
+            say(&mut pair, &numbers);
+        }
+        pair.run(SECOND);
+    }
+}
