@@ -65,16 +65,7 @@ fn streams_arrive_whole_through_loss_disorder_and_new_keys() {
 }
 
 #[test]
-fn credit_is_renewed_even_if_packets_with_it_are_lost() {
-    for makes in PAIRINGS {
-        let mut pair = Pair::linked(makes, 1, Path { mtu: 9_000, ..CALM });
-        pair.path.lost_percent = 10;
-        exchange(&mut pair, 11 << 20, |_| {});
-    }
-}
-
-#[test]
-fn a_sender_stops_at_the_credit_of_a_receiver_that_does_not_read() {
+fn a_sender_stops_at_its_credit_and_gets_more_even_if_that_is_lost_at_first() {
     for makes in PAIRINGS {
         let mut pair = Pair::linked(makes, 2, CALM);
         let (id, mut rest) = (
@@ -86,7 +77,16 @@ fn a_sender_stops_at_the_credit_of_a_receiver_that_does_not_read() {
             pair.run(SECOND / 100);
         }
         assert_eq!(rest.len(), 1 << 20, "{}", pair.name);
-        assert_eq!(pair.ends[CALLER].lost, None);
+        let (input, mut read) = (pair.ends[CALLER].accept(Dir::Uni).unwrap(), Vec::new());
+        pair.path.lost_percent = 100;
+        pair.ends[CALLER].read(input, &mut read);
+        pair.run(CALM.delay);
+        pair.path = CALM;
+        pair.run_until(|pair| {
+            pair.ends[CALLED].write(id.unwrap(), &mut rest);
+            pair.ends[CALLER].read(input, &mut read);
+            read.len() == 5 << 20
+        });
     }
 }
 

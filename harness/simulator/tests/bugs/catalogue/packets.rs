@@ -47,7 +47,7 @@ pub const BUGS: &[Bug] = &[
         "frames about the connection itself are sent once",
         (
             TRANSPORT,
-            "credit_is_renewed_even_if_packets_with_it_are_lost",
+            "a_sender_stops_at_its_credit_and_gets_more_even_if_that_is_lost_at_first",
         ),
         &[edit(ESTABLISHED, "«notices.add(contents.notices);»", "")],
     ),
