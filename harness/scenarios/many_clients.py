@@ -60,11 +60,15 @@ def probes(runs):
     def kilobytes(mtu):
         counter = pathlib.Path("/sys/class/net/lo/statistics/tx_bytes")
         before = int(counter.read_text())
-        result = runs.run(["--clients", 256, "--connections", 256, "--rate", 10, "--mtu", mtu], seconds=12)
-        return (int(counter.read_text()) - before) / 1000 / result["replica_counters"]["gateway_accepted"]
+        result = runs.run(["--clients", 256, "--connections", 256, "--rate", 10, "--mtu", mtu], seconds=2, warmup=0)
+        # The counter begins with the measurement, so it only has the spare connections.
+        return (int(counter.read_text()) - before) / 1000 / (256 + result["replica_counters"]["gateway_accepted"])
 
-    none = kilobytes(1200)
-    return {f"at {mtu:,} bytes, both directions, kB": at_most(most, kilobytes(mtu) - none) for mtu, most in ((1472, 4), (65_000, 70))}
+    targets = {1472: 4, 65_000: 70}
+    # Handshakes that are repeated move the figure of a single run by a kilobyte or two.
+    plain, *others = runs.in_turns([functools.partial(kilobytes, mtu) for mtu in (1200, *targets)])
+    found = (summary(one - none for one, none in zip(other, plain)) for other in others)
+    return {f"at {mtu:,} bytes, both directions, kB": {**more, **at_most(most, more["value"])} for (mtu, most), more in zip(targets.items(), found)}
 
 
 def greedy(runs):

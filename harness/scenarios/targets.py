@@ -279,7 +279,7 @@ ROWS = [
     ("reference", "loopback, against the commit that set the targets", 12, reference),
     ("crowd", "loopback, 10,000 clients, 20,000 commands/s", 4, crowd),
     ("idle", "loopback, 10,000 idle connections", 2, idle),
-    ("probes", "loopback, probes of the packet size", 1, probes),
+    ("probes", "loopback, probes of the packet size", 2, probes),
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
     ("bad-clients", "loopback, clients that misbehave", 7, bad_clients),
     ("bad-at-peak", "loopback, clients that misbehave, at full load", 2, bad_clients_at_peak),
