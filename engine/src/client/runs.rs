@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::ids::{CommandNumber, SessionId, Time};
 use crate::queue::Queue;
-use crate::wire::client::{ClientMessage, LENGTH_BYTES, Queries, ReadMode, Request};
+use crate::wire::client::{ClientMessage, Queries, ReadMode, Request, check_run};
 use crate::wire::{FRAME_PREFIX_BYTES, Frame};
 
 /// Maximum bytes of encoded commands per request, if the replicas have their default limit.
@@ -76,7 +76,7 @@ impl Runs {
     pub fn append(&mut self, now: Time, commands: Bytes, count: u32) -> CommandNumber {
         assert!(count > 0, "a run holds at least one command");
         assert!(
-            is_run(&commands, count),
+            check_run(&commands, count).is_ok(),
             "the run is not {count} × (length u32 | command)"
         );
         let first = self.next;
@@ -228,19 +228,6 @@ pub fn skip_items(run: &mut Bytes, count: u32) {
         let length = run.get_u32_le() as usize;
         run.advance(length);
     }
-}
-
-fn is_run(mut rest: &[u8], count: u32) -> bool {
-    for _ in 0..count {
-        let Some((length, after)) = rest.split_first_chunk::<LENGTH_BYTES>() else {
-            return false;
-        };
-        let Some(after) = after.get(u32::from_le_bytes(*length) as usize..) else {
-            return false;
-        };
-        rest = after;
-    }
-    rest.is_empty()
 }
 
 #[cfg(test)]

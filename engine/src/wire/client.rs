@@ -271,7 +271,7 @@ pub fn runs(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Checks that `rest` contains exactly `count` items.
-fn check_run(mut rest: &[u8], count: u32) -> Result<(), DecodeError> {
+pub(crate) fn check_run(mut rest: &[u8], count: u32) -> Result<(), DecodeError> {
     let mut left = count as usize;
     while left > 0 {
         let length = rest.first_chunk().ok_or(DecodeError::Short)?;
