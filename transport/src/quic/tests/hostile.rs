@@ -28,6 +28,13 @@ fn say(pair: &mut Pair, numbers: &[u64]) {
     pair.inject(CALLED, pair.ends[CALLER].address, &packet);
 }
 
+/// Answers the challenge of an address.
+fn respond(pair: &mut Pair, from: SocketAddr, token: u64) {
+    let response = [&[0x1b][..], &token.to_be_bytes()].concat();
+    let response = pair.ends[CALLER].ours().established().forge(&response);
+    pair.inject(CALLED, from, &response);
+}
+
 #[test]
 fn a_broken_rule_ends_the_connection_and_both_sides_know_which() {
     let cases: [(&[u64], Code); 10] = [
@@ -113,6 +120,26 @@ fn a_packet_that_is_copied_to_another_address_draws_nothing_there() {
     assert!((1..=3 * packet.len()).contains(&drawn), "{drawn}");
 }
 
+/// A caller could otherwise turn the replies to it against any address.
+#[test]
+fn a_caller_cannot_answer_for_an_address_with_what_it_has_seen_elsewhere() {
+    let victim = SocketAddr::from(([192, 0, 2, 1], 9));
+    let mut seen = Vec::new();
+    // All else is the same each time.
+    for _ in 0..3 {
+        let mut pair = Pair::linked(OURS, 6, CALM);
+        let ping = forge(&mut pair, &[0x01]);
+        pair.inject(CALLED, victim, &ping);
+        let own = pair.ends[CALLED].ours().established().token().unwrap();
+        for token in seen.iter().copied().chain([own]) {
+            assert_ne!(pair.ends[CALLED].ours().remote_address(), victim);
+            respond(&mut pair, victim, token);
+        }
+        assert_eq!(pair.ends[CALLED].ours().remote_address(), victim);
+        seen.push(own);
+    }
+}
+
 #[test]
 fn a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever() {
     let mut pair = Pair::linked(OURS, 7, CALM);
@@ -121,9 +148,7 @@ fn a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever(
         let ping = forge(&mut pair, &[0x01]);
         pair.inject(CALLED, from, &ping);
         let token = pair.ends[CALLED].ours().established().token().unwrap();
-        let response = [&[0x1b][..], &token.to_be_bytes()].concat();
-        let response = pair.ends[CALLER].ours().established().forge(&response);
-        pair.inject(CALLED, from, &response);
+        respond(&mut pair, from, token);
         let called = pair.ends[CALLED].ours();
         while called.transmit(pair.now, 1, &mut Vec::new()).is_some() {}
         called.remote_address() == from
