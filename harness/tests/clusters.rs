@@ -117,10 +117,11 @@ fn a_crash_of_all_replicas_loses_nothing() {
 }
 
 #[test]
-fn replicas_that_receive_without_io_uring_replace_a_killed_leader_and_take_it_back() {
+fn replicas_without_io_uring_and_aegis_replace_a_killed_leader_and_take_it_back() {
     let load = ["--seconds", "3", "--warmup", "0", "--outstanding", "64"];
     let fault = ["--fault", "kill leader at 1s for 10ms"];
-    let result = clean(&[&["--driver", "own"][..], &load, &fault].concat());
+    let fallbacks = ["--driver", "own", "--cipher", "aes-gcm"];
+    let result = clean(&[&fallbacks[..], &load, &fault].concat());
     assert!(result["elections"].as_u64() >= Some(1));
 }
 

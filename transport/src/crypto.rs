@@ -1,20 +1,82 @@
 //! The cryptographic algorithms that TLS may use.
 
-use std::sync::Arc;
+mod key;
+mod packets;
+mod records;
 
-use rustls::crypto::CryptoProvider;
+use std::sync::{Arc, LazyLock};
+
 use rustls::crypto::ring::cipher_suite::{
     TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256,
 };
+use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
+use rustls::{CipherSuite, SupportedCipherSuite, Tls13CipherSuite};
 
-/// AES-128-GCM is preferred: with AES instructions it costs a third of ChaCha20, and 128 bits are sufficient against
-/// any known attacker.
-pub fn provider() -> Arc<CryptoProvider> {
-    let mut provider = rustls::crypto::ring::default_provider();
-    provider.cipher_suites = vec![
+/// The number of our suite, from the range for private use. The registered TLS_AEGIS_128L_SHA256 derives nonces of 16 bytes, and
+/// rustls can only derive 12.
+pub const AEGIS_NUMBER: u16 = 0xff53;
+
+static AEGIS: LazyLock<Tls13CipherSuite> = LazyLock::new(|| {
+    let with_sha256 = TLS13_AES_128_GCM_SHA256.tls13().expect("of TLS 1.3");
+    Tls13CipherSuite {
+        common: CipherSuiteCommon {
+            suite: CipherSuite::from(AEGIS_NUMBER),
+            hash_provider: with_sha256.common.hash_provider,
+            confidentiality_limit: key::MESSAGES_MAX,
+        },
+        hkdf_provider: with_sha256.hkdf_provider,
+        aead_alg: &records::Records,
+        quic: Some(&packets::Packets),
+    }
+});
+
+/// What encrypts and authenticates the bytes of a connection. TLS agrees on it in the handshake. See
+/// docs/decisions/56-the-cipher.md.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Cipher {
+    /// AEGIS-128L (RFC 10032), which needs less CPU time. AES-GCM takes its place unless both sides want it, and both have an x86-64
+    /// processor with AES and AVX, or an AArch64 processor with AES.
+    #[default]
+    Aegis,
+    /// Only the suites of TLS 1.3 itself (RFC 8446), with AES-128-GCM first.
+    AesGcm,
+}
+
+impl Cipher {
+    /// What is offered in its name on this processor.
+    #[must_use]
+    pub fn available(self) -> Cipher {
+        match has_aes_instructions() {
+            true => self,
+            false => Cipher::AesGcm,
+        }
+    }
+}
+
+/// Keys of 128 bits are preferred: they are sufficient against any known attacker.
+pub fn provider(cipher: Cipher) -> Arc<CryptoProvider> {
+    let is_aegis = cipher.available() == Cipher::Aegis;
+    let aegis = is_aegis.then(|| SupportedCipherSuite::Tls13(&AEGIS));
+    let standard = [
         TLS13_AES_128_GCM_SHA256,
         TLS13_AES_256_GCM_SHA384,
         TLS13_CHACHA20_POLY1305_SHA256,
     ];
-    Arc::new(provider)
+    Arc::new(CryptoProvider {
+        cipher_suites: aegis.into_iter().chain(standard).collect(),
+        ..rustls::crypto::ring::default_provider()
+    })
 }
+
+/// Without them, the library would compute AES in software, which is slow and may leak keys through its timing.
+fn has_aes_instructions() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return is_x86_feature_detected!("aes") && is_x86_feature_detected!("avx");
+    #[cfg(target_arch = "aarch64")]
+    return std::arch::is_aarch64_feature_detected!("aes");
+    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+    false
+}
+
+#[cfg(test)]
+mod tests;

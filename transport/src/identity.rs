@@ -14,7 +14,7 @@ use synod_engine::ids::{ClusterId, ReplicaId};
 
 use crate::certificate::{Certificate, Fingerprint, Revoked};
 use crate::clock::Clock;
-use crate::crypto;
+use crate::crypto::{self, Cipher};
 use crate::holder::{ClientIdentity, Holder};
 use crate::pem::{IdentityError, pem_error, read_certificates, read_key, words};
 
@@ -25,6 +25,7 @@ pub struct Identity {
     inner: Arc<Inner>,
     revoked: Arc<Revoked>,
     clock: Clock,
+    cipher: Cipher,
     /// Only a simulation replaces the random bytes in its first TLS messages.
     pub(crate) hello_random: Option<&'static dyn SecureRandom>,
 }
@@ -68,6 +69,7 @@ impl Identity {
             }),
             revoked: Arc::default(),
             clock: Clock::default(),
+            cipher: Cipher::default(),
             hello_random: None,
         };
         identity.check_key(key)?;
@@ -105,6 +107,13 @@ impl Identity {
     #[must_use]
     pub fn with_clock(mut self, clock: Clock) -> Identity {
         self.clock = clock;
+        self
+    }
+
+    /// Offers and accepts this cipher instead of the default one.
+    #[must_use]
+    pub fn with_cipher(mut self, cipher: Cipher) -> Identity {
+        self.cipher = cipher;
         self
     }
 
@@ -152,6 +161,11 @@ impl Identity {
         self.clock.clone()
     }
 
+    /// The cipher that it prefers.
+    pub fn cipher(&self) -> Cipher {
+        self.cipher
+    }
+
     /// Changes with this certificate, the CAs and the revoked certificates.
     pub(crate) fn trust_digest(&self) -> ring::digest::Digest {
         let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
@@ -183,7 +197,7 @@ impl Identity {
     }
 
     fn check_key(&self, key: &Path) -> Result<(), IdentityError> {
-        CertifiedKey::from_der(self.chain(), self.key(), &crypto::provider())
+        CertifiedKey::from_der(self.chain(), self.key(), &crypto::provider(self.cipher))
             .map(drop)
             .map_err(|error| match error {
                 rustls::Error::InconsistentKeys(_) => IdentityError::KeyMismatch {
@@ -195,6 +209,22 @@ impl Identity {
                     detail: error.to_string(),
                 },
             })
+    }
+}
+
+#[cfg(test)]
+impl Identity {
+    /// That of the only replica of a new cluster.
+    pub(crate) fn for_test(cluster: ClusterId, replica: ReplicaId) -> Identity {
+        let directory = tempfile::tempdir().unwrap();
+        let kept = crate::AuthorityKey::Kept;
+        crate::make_certificates(directory.path(), cluster, &[replica], kept).unwrap();
+        let file = |kind| {
+            directory
+                .path()
+                .join(format!("replica-{}.{kind}", replica.0))
+        };
+        Identity::load(&directory.path().join("ca.pem"), &file("pem"), &file("key")).unwrap()
     }
 }
 

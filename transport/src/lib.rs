@@ -85,6 +85,7 @@ pub use certificates::{AuthorityKey, CertificateSet, certificates_in, make_certi
 pub use client::DetachedClients;
 pub use client::{Client, ClientConfig, ClientCounters, ClientError};
 pub use clock::Clock;
+pub use crypto::Cipher;
 #[doc(hidden)]
 pub use driver::DetachedEndpoint;
 pub use driver::{DirectNetwork, Woken};

@@ -180,20 +180,11 @@ mod tests {
     use synod_engine::ids::ClusterId;
 
     use super::*;
-    use crate::{AuthorityKey, Identity, Limits, MTU_MAX_DEFAULT, make_certificates};
+    use crate::{Identity, Limits, MTU_MAX_DEFAULT};
 
     #[tokio::test]
     async fn a_socket_that_is_gone_is_an_error_and_no_silence() {
-        let directory = tempfile::tempdir().expect("a temporary directory");
         let (cluster, replica) = (ClusterId(7), ReplicaId(1));
-        make_certificates(directory.path(), cluster, &[replica], AuthorityKey::Kept)
-            .expect("certificates");
-        let file = |name: &str| directory.path().join(name);
-        let identity = Identity::load(
-            &file("ca.pem"),
-            &file("replica-1.pem"),
-            &file("replica-1.key"),
-        );
         let (network, inbox) = start(TransportConfig {
             cluster,
             replica,
@@ -202,7 +193,7 @@ mod tests {
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             peers: Vec::new(),
             resolver: crate::Resolver::default(),
-            identity: identity.expect("an identity"),
+            identity: Identity::for_test(cluster, replica),
             mtu_max: MTU_MAX_DEFAULT,
             limits: Limits::default(),
             terms: crate::Terms::default(),

@@ -31,12 +31,12 @@ impl Renewal {
     }
 
     /// Uses `identity` for new connections. Existing ones continue, unless their certificate has now been revoked.
-    /// After an error nothing has changed.
+    /// The cipher remains the same, and after an error nothing has changed.
     pub fn renew(&self, identity: Identity) -> Result<(), TransportError> {
         let Some(target) = self.0.upgrade() else {
             return Ok(());
         };
-        let renewed = target.renew(identity);
+        let renewed = target.renew(identity.with_cipher(target.identity().cipher()));
         match &renewed {
             Ok(()) => target.counters().certificate_renewals.add(1),
             Err(_) => target.counters().certificate_renewals_refused.add(1),

@@ -12,7 +12,7 @@ use ring::hkdf;
 use rustls::crypto::{GetRandomFailed, SecureRandom};
 use synod_engine::random::SplitMix64;
 
-use crate::Identity;
+use crate::{Cipher, Identity};
 
 /// The length that quinn gives to the id in a first packet.
 const FIRST_ID_BYTES: usize = 20;
@@ -47,9 +47,9 @@ impl Seed {
     }
 }
 
-/// The same identity, whose first TLS messages always begin alike. Its keys remain random.
+/// The same identity, whose first TLS messages always begin alike. Its keys remain random. They offer no cipher that depends on the processor.
 pub fn repeating(identity: &Identity) -> Identity {
-    let mut identity = identity.clone();
+    let mut identity = identity.clone().with_cipher(Cipher::AesGcm);
     identity.hello_random = Some(&Zeros);
     identity
 }

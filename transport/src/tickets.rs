@@ -17,6 +17,7 @@ use rustls::server::ProducesTickets;
 use crate::certificate::Certificate;
 use crate::clock::Clock;
 use crate::counters::Counters;
+use crate::crypto::Cipher;
 use crate::handshake::HandshakeError;
 use crate::identity::Identity;
 
@@ -29,9 +30,11 @@ const TIME_BYTES: usize = 8;
 const HEAD_BYTES: usize = TIME_BYTES + 16;
 
 /// Seals and opens the tickets of one replica. They remain valid when it restarts, which is when they are needed, and become
-/// invalid with any change of its certificate, of its CAs or of the revoked certificates.
+/// invalid with any change of its certificate, of its CAs, of the revoked certificates or of its cipher.
 pub struct Tickets {
     secret: Prk,
+    /// TLS resumes nothing with another cipher, so such a ticket must not count as valid.
+    cipher: Cipher,
     clock: Clock,
     counters: Arc<Counters>,
 }
@@ -41,6 +44,7 @@ impl Tickets {
         let salt = Salt::new(HKDF_SHA256, identity.trust_digest().as_ref());
         Tickets {
             secret: salt.extract(identity.key().secret_der()),
+            cipher: identity.cipher().available(),
             clock: identity.clock(),
             counters,
         }
@@ -48,7 +52,11 @@ impl Tickets {
 
     /// No key seals twice, so the nonce can be constant.
     fn key(&self, head: &[u8]) -> (LessSafeKey, Nonce) {
-        let purpose = [b"synod session ticket", head];
+        let kind: &[u8] = match self.cipher {
+            Cipher::Aegis => b"synod session ticket for AEGIS",
+            Cipher::AesGcm => b"synod session ticket",
+        };
+        let purpose = [kind, head];
         let key = self.secret.expand(&purpose, &CHACHA20_POLY1305);
         let key = UnboundKey::from(key.expect("a key is as short as one hash"));
         let nonce = Nonce::assume_unique_for_key([0; NONCE_LEN]);

@@ -49,7 +49,7 @@ pub fn tls_over_tcp(
 }
 
 fn provider_of(identity: &Identity) -> Arc<rustls::crypto::CryptoProvider> {
-    let mut provider = provider();
+    let mut provider = provider(identity.cipher());
     if let Some(random) = identity.hello_random {
         Arc::make_mut(&mut provider).secure_random = random;
     }

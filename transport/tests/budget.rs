@@ -12,7 +12,7 @@ use bytes::Bytes;
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::wire::client::ClientMessage;
-use synod_transport::{Limits, RawClient, Resolver, Terms, TransportConfig, memory_budget};
+use synod_transport::{Cipher, Limits, RawClient, Resolver, Terms, TransportConfig, memory_budget};
 
 /// Names the directory of the certificates, and says that this is the replica.
 const ROLE: &str = "SYNOD_BUDGET_TEST_DIRECTORY";
@@ -129,8 +129,9 @@ impl Drop for Replica {
     }
 }
 
+/// With the cipher whose keys take more memory.
 async fn connect(cluster: &Cluster, replica: &Replica) -> RawClient {
-    let who = identity(cluster.directory.path(), "client");
+    let who = identity(cluster.directory.path(), "client").with_cipher(Cipher::AesGcm);
     let connecting = RawClient::connect(&who, CLUSTER, replica.address, ReplicaId(1));
     crate::common::guard("a client connects", connecting)
         .await

@@ -5,6 +5,7 @@ mod common;
 mod attached;
 mod budget;
 mod certificates;
+mod ciphers;
 mod clients;
 mod handshake_limiter;
 mod identities;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_transport::{Client, ClientConfig, Life, Limits, TransportConfig, metrics};
+use synod_transport::{Cipher, Client, ClientConfig, Life, Limits, TransportConfig, metrics};
 
 use crate::certificates::{Hands, fingerprint, holder, now, open, revoked};
 use crate::common::{Cluster, Inbox, QuicNetwork, counter, guard, identity, start, until};
@@ -67,6 +67,22 @@ async fn a_ticket_outlasts_the_absence_of_its_replica() {
     let handshakes = [metrics::HANDSHAKES_BEGUN, metrics::HANDSHAKES_RESUMED];
     let [begun, resumed] = handshakes.map(|metric| counter(&network, metric));
     assert!(resumed >= 1, "none of {begun} handshakes had a ticket");
+}
+
+#[tokio::test]
+async fn a_client_returns_with_its_certificate_to_a_replica_with_another_cipher() {
+    let cluster = Cluster::new(1);
+    let with = |cipher| {
+        let mut config = cluster.config(1, Limits::default());
+        config.identity = config.identity.with_cipher(cipher);
+        config
+    };
+    let (before, after) = (with(Cipher::Aegis), || with(Cipher::AesGcm));
+    let (_client, network, _inbox) = returned(cluster.client(1), before, after).await;
+    until("the client is back", || accepted(&network) == 1).await;
+    if Cipher::Aegis.available() == Cipher::Aegis {
+        assert_eq!(counter(&network, metrics::HANDSHAKES_RESUMED), 0);
+    }
 }
 
 #[tokio::test]

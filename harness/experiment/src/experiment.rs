@@ -16,7 +16,9 @@ pub mod validation;
 use std::path::PathBuf;
 
 use serde::Serialize;
-use synod_node::choices::{Acknowledgement, BackendChoice, DriverChoice, MachineChoice};
+use synod_node::choices::{
+    Acknowledgement, BackendChoice, CipherChoice, DriverChoice, MachineChoice,
+};
 use synod_records::load_file::Load;
 use synod_records::mix::Mix;
 use synod_records::surge::Surge;
@@ -101,6 +103,8 @@ pub struct Tuning {
     pub busy_poll: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<DriverChoice>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cipher: Option<CipherChoice>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fragments: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 use synod_engine::ids::MachineName;
 use synod_engine::wire::client::ReadMode;
+use synod_transport::Cipher;
 
 /// The state machines that `synod replica` has itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,4 +157,25 @@ pub enum DriverChoice {
     Own,
     /// The tasks of the quinn library, which pass frames to the event loop
     Quinn,
+}
+
+/// What encrypts the connections of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
+#[serde(rename_all = "kebab-case")]
+pub enum CipherChoice {
+    /// AEGIS-128L (RFC 10032) where both ends have it, otherwise like aes-gcm
+    #[default]
+    Aegis,
+    /// Only the standard suites of TLS 1.3, with AES-128-GCM first. They need more CPU time
+    AesGcm,
+}
+
+impl From<CipherChoice> for Cipher {
+    fn from(choice: CipherChoice) -> Cipher {
+        match choice {
+            CipherChoice::Aegis => Cipher::Aegis,
+            CipherChoice::AesGcm => Cipher::AesGcm,
+        }
+    }
 }

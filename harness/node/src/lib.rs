@@ -140,4 +140,4 @@ pub use synod_engine::seams::StateMachine;
 #[doc(inline)]
 pub use synod_engine::snapshot::{SnapshotWalk, Stamp};
 #[doc(inline)]
-pub use synod_transport::{Client, ClientConfig, ClientError};
+pub use synod_transport::{Cipher, Client, ClientConfig, ClientError};

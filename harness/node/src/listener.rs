@@ -45,7 +45,7 @@ pub(crate) fn transport_config(
         listen: file.listen,
         peers: config.peers.clone(),
         resolver: Resolver::default(),
-        identity: file.certificates.load()?,
+        identity: config.identity()?,
         mtu_max: file
             .mtu_max
             .unwrap_or_else(|| mtu_of_paths(peers_or_self(config))),

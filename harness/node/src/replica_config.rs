@@ -7,7 +7,7 @@ use synod_engine::config::{Config, ConfigError, Limits};
 use synod_engine::ids::{ClusterId, MachineName, ReplicaId};
 use synod_process::failure::usage;
 use synod_storage as storage;
-use synod_transport::{Address, Family, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN};
+use synod_transport::{Address, Family, Identity, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN};
 
 use crate::certificates::parse_cluster;
 use crate::choices::{BackendChoice, DurabilityChoice};
@@ -61,6 +61,13 @@ impl ReplicaConfig {
     pub fn new(file: ReplicaFile, machine: &str) -> Result<ReplicaConfig, Error> {
         ReplicaConfig::check(None, file, machine)
             .map_err(|problems| Error::Setup(problems.join("; ")))
+    }
+
+    /// Reads its certificates, for connections with its cipher.
+    #[doc(hidden)]
+    pub fn identity(&self) -> anyhow::Result<Identity> {
+        let cipher = self.file.transport.cipher.unwrap_or_default();
+        Ok(self.file.certificates.load()?.with_cipher(cipher.into()))
     }
 
     #[doc(hidden)]

@@ -20,7 +20,7 @@ pub(crate) use tables::set;
 #[doc(inline)]
 pub use crate::certificates::Certificates;
 #[doc(inline)]
-pub use crate::choices::{BackendChoice, DriverChoice, DurabilityChoice};
+pub use crate::choices::{BackendChoice, CipherChoice, DriverChoice, DurabilityChoice};
 pub use tables::{LimitsTable, MetricsTable, StorageTable, TimersTable, TransportTable};
 
 /// The contents of a `replica.toml`.

@@ -47,6 +47,8 @@ const FUNCTIONS: &[(&str, Stage)] = &[
     ("rustls", Stage::Crypto),
     ("ring_core", Stage::Crypto),
     ("aws_lc", Stage::Crypto),
+    ("aegis", Stage::Crypto),
+    ("transport::crypto::", Stage::Crypto),
     ("aes_", Stage::Crypto),
     ("aesni", Stage::Crypto),
     ("gcm_", Stage::Crypto),

@@ -1,4 +1,4 @@
-//! The protection of packets, and its renewal (RFC 9001, sections 5 and 6). The algorithms are those of rustls.
+//! The protection of packets, and its renewal (RFC 9001, sections 5 and 6). The algorithms are those that TLS has agreed on.
 
 use std::ops::Range;
 

@@ -84,6 +84,12 @@ impl Session {
         })
     }
 
+    /// The cipher suite that was agreed on.
+    #[cfg(test)]
+    pub fn suite(&self) -> Option<rustls::CipherSuite> {
+        Some(self.lock().tls.negotiated_cipher_suite()?.suite())
+    }
+
     /// The application protocol that was agreed on, as a [`HandshakeData`].
     pub fn protocol(&self) -> Box<dyn Any> {
         Box::new(HandshakeData {

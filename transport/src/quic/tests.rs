@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quinn_proto::{ConnectionError, Dir, EcnCodepoint};
+use rustls::CipherSuite;
 use synod_engine::random::SplitMix64;
 
+use crate::crypto::{AEGIS_NUMBER, Cipher};
 use pair::{CALLED, CALLER, CALM, Make, Pair, Path};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -61,6 +63,20 @@ fn streams_arrive_whole_through_loss_disorder_and_new_keys() {
                 pair.ends[random.below(2) as usize].renew_keys();
             }
         });
+    }
+}
+
+#[test]
+fn both_ciphers_are_agreed_on_with_quinn_as_with_ourselves() {
+    for (seed, makes) in (0..3).flat_map(|seed| PAIRINGS.map(|makes| (seed, makes))) {
+        let mut pair = Pair::linked(makes, seed, CALM);
+        let ours = makes.iter().position(|make| *make == Make::Ours).unwrap();
+        let agreed = pair.ends[ours].ours().established().session().suite();
+        let expected = match pair::cipher_of(seed).available() {
+            Cipher::Aegis => CipherSuite::from(AEGIS_NUMBER),
+            Cipher::AesGcm => CipherSuite::TLS13_AES_128_GCM_SHA256,
+        };
+        assert_eq!(agreed, Some(expected), "{}", pair.name);
     }
 }
 

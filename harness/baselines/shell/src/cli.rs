@@ -222,7 +222,7 @@ fn listen(
             return Ok((PeerNetwork::Quic(network), inbox));
         }
         TransportChoice::Tcp => Security::Plaintext,
-        TransportChoice::Tls => Security::tls(&config.file.certificates.load()?)?,
+        TransportChoice::Tls => Security::tls(&config.identity()?)?,
     };
     // What is left for QUIC are questions about the status.
     let mut clients = config.clone();

@@ -51,6 +51,7 @@ impl ChaosPlan {
                 idle_spin_us: Some(0),
                 busy_poll: None,
                 driver: None,
+                cipher: None,
                 fragments: None,
                 thrift_us: None,
                 linger_us: None,

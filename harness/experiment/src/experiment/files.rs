@@ -97,6 +97,7 @@ impl Plan {
             },
             transport: TransportTable {
                 driver: self.tuning.driver,
+                cipher: self.tuning.cipher,
                 fragments: self.tuning.fragments,
                 ..TransportTable::default()
             },

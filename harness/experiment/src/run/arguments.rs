@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use synod_node::choices::{Acknowledgement, BackendChoice, DriverChoice, MachineChoice};
+use synod_node::choices::{
+    Acknowledgement, BackendChoice, CipherChoice, DriverChoice, MachineChoice,
+};
 use synod_process::failure::usage;
 use synod_process::numbers::{count, percent, seconds};
 use synod_process::progress::counted;
@@ -106,6 +108,9 @@ pub struct RunArguments {
     /// Who sends and receives the datagrams of a replica [default: uring]
     #[arg(long, value_enum)]
     pub driver: Option<DriverChoice>,
+    /// What encrypts the connections of the replicas, over QUIC and over TLS [default: aegis]
+    #[arg(long, value_enum)]
+    pub cipher: Option<CipherChoice>,
     /// Keep all packets as small as the network carries, instead of sending large ones in fragments under load
     #[arg(long)]
     pub no_fragments: bool,
@@ -194,6 +199,7 @@ impl RunArguments {
             mtu_max: self.mtu,
             tuning: Tuning {
                 driver: self.driver,
+                cipher: self.cipher,
                 fragments: self.no_fragments.then_some(false),
                 thrift_us: self.no_thrift.then_some(0),
                 linger_us: self.linger,

@@ -1,6 +1,7 @@
 //! What a replica file may say, and what is refused.
 
 use synod_engine::config::Timers;
+use synod_transport::{AuthorityKey, Cipher, make_certificates};
 
 use super::*;
 
@@ -152,5 +153,18 @@ fn busy_polling_brings_a_longer_spin_unless_one_is_given() {
     ] {
         let spin = read(&format!("{keys}{GOOD}")).unwrap().idle_spin();
         assert_eq!(spin, IdleSpin::new(Duration::from_micros(us), busy_poll));
+    }
+}
+
+#[test]
+fn the_cipher_of_the_file_is_that_of_its_connections() {
+    let directory = tempfile::tempdir().unwrap();
+    let kept = AuthorityKey::Kept;
+    make_certificates(directory.path(), ClusterId(0x1f), &[ReplicaId(1)], kept).unwrap();
+    let path = directory.path().join("replica.toml");
+    for (line, expected) in [("", Cipher::Aegis), ("cipher = 'aes-gcm'", Cipher::AesGcm)] {
+        std::fs::write(&path, format!("{GOOD}[transport]\n{line}")).unwrap();
+        let config = ReplicaConfig::read(&path, "counter").unwrap();
+        assert_eq!(config.identity().unwrap().cipher(), expected);
     }
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use synod_engine::config::{Limits, Timers};
 
-use crate::choices::DriverChoice;
+use crate::choices::{CipherChoice, DriverChoice};
 
 /// Durations. They should be the same on all replicas. Whatever is left out has the default of [`Timers`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -107,6 +107,8 @@ pub struct StorageTable {
 pub struct TransportTable {
     /// Who drives QUIC.
     pub driver: Option<DriverChoice>,
+    /// What encrypts the connections.
+    pub cipher: Option<CipherChoice>,
     /// Whether the kernel is given many packets at once, which it or the network card divides.
     pub gso: Option<bool>,
     /// Whether the kernel may combine packets that it has received.

@@ -223,6 +223,12 @@ impl Established {
         Some(self.rare.challenge.as_ref()?.token)
     }
 
+    /// Its TLS.
+    #[cfg(test)]
+    pub fn session(&self) -> &crate::quic::session::Session {
+        &self.rare.session
+    }
+
     /// A packet with any frames at all, as a hostile peer might send.
     #[cfg(test)]
     pub fn forge(&mut self, frames: &[u8]) -> Vec<u8> {

@@ -16,19 +16,13 @@ use crate::paths::Discovery;
 use crate::quic::{Connection, Settings, split};
 use crate::seeded::Seed;
 use crate::version::{Role, Version};
-use crate::{AuthorityKey, Identity, endpoint, make_certificates, replica_name};
+use crate::{Cipher, Identity, endpoint, replica_name};
 
 const CLUSTER: ClusterId = ClusterId(7);
 const REPLICA: ReplicaId = ReplicaId(1);
 const MTU_MAX: u16 = 9_000;
 
-static IDENTITY: LazyLock<Identity> = LazyLock::new(|| {
-    let directory = tempfile::tempdir().unwrap();
-    make_certificates(directory.path(), CLUSTER, &[REPLICA], AuthorityKey::Kept).unwrap();
-    let file = |name| directory.path().join(name);
-    let (ca, certificate, key) = (file("ca.pem"), file("replica-1.pem"), file("replica-1.key"));
-    Identity::load(&ca, &certificate, &key).unwrap()
-});
+static IDENTITY: LazyLock<Identity> = LazyLock::new(|| Identity::for_test(CLUSTER, REPLICA));
 
 /// The places of the two ends.
 pub const CALLER: usize = 0;
@@ -89,10 +83,18 @@ pub struct End {
     quinn: Option<quinn_proto::Connection>,
 }
 
+/// Every third seed has the standard cipher.
+pub fn cipher_of(seed: u64) -> Cipher {
+    [Cipher::Aegis, Cipher::Aegis, Cipher::AesGcm][seed as usize % 3]
+}
+
 impl Pair {
     /// Two replicas, of which one has just begun to call.
     pub fn new([caller, called]: [Make; 2], seed: u64, path: Path) -> Pair {
-        let (now, identity) = (Instant::now(), &*IDENTITY);
+        let (now, identity) = (
+            Instant::now(),
+            &IDENTITY.clone().with_cipher(cipher_of(seed)),
+        );
         let (discovery, calling) = (Discovery::search(MTU_MAX), (Role::Peer, Version::NEWEST));
         let (version, counters) = (Version::NEWEST, Arc::default());
         let mut accepting = match called {

@@ -1,0 +1,139 @@
+use std::io::{Read, Write};
+
+use proptest::prelude::*;
+use rustls::quic::HeaderProtectionKey;
+use rustls::{ClientConnection, Connection, ServerConnection};
+use synod_engine::ids::{ClusterId, ReplicaId};
+
+use super::key::{Key, Secret};
+use super::*;
+use crate::{Identity, replica_name, tls_over_tcp};
+
+fn hex(text: &str) -> Vec<u8> {
+    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+    (0..text.len()).step_by(2).map(byte).collect()
+}
+
+/// The third vector of AEGIS-128L in RFC 10032. Its nonce results from each of these numbers.
+#[test]
+fn a_message_is_sealed_as_in_the_standard() {
+    for (iv, number) in [
+        ("100002000000000000000000", 0),
+        ("100002000102030405060708", 0x0102_0304_0506_0708),
+    ] {
+        let iv: [u8; 12] = hex(iv).try_into().unwrap();
+        let key = Key::new(&hex("10010000000000000000000000000000"), iv.into());
+        let mut contents: Vec<u8> = (0..32).collect();
+        let tag = key.seal(number, &hex("0001020304050607"), &mut contents);
+        let sealed = "79d94593d8c2119d7e8fd9b8fc77845c5c077a05b2528b6ac54b563aed8efe84";
+        assert_eq!(contents, hex(sealed));
+        assert_eq!(tag[..], hex("cc6f3372f6aa1bb82388d695c3962d9a"));
+    }
+}
+
+/// The example of draft-denis-tls-aegis has the mask 60ede1c811.
+#[test]
+fn a_header_is_hidden_as_in_the_draft() {
+    let secret = Secret::new(&hex("000102030405060708090a0b0c0d0e0f"));
+    let (mut first, mut number) = (0x43, [0; 4]);
+    let sample = hex("101112131415161718191a1b1c1d1e1f");
+    secret
+        .encrypt_in_place(&sample, &mut first, &mut number)
+        .unwrap();
+    assert_eq!((first, number), (0x43, [0xed, 0xe1, 0xc8, 0x11]));
+}
+
+#[test]
+fn no_more_of_a_header_is_hidden_than_the_standard_says() {
+    let secret = Secret::new(&[7; 16]);
+    for (plain, expected) in [
+        (0x40, (0x1f, [0xff, 0, 0, 0])),
+        (0x42, (0x1f, [0xff, 0xff, 0xff, 0])),
+        (0xc1, (0x0f, [0xff, 0xff, 0, 0])),
+    ] {
+        let mut flipped = (0, 0);
+        for sample in (0..64).map(|byte| [byte; 16]) {
+            let (mut first, mut number) = (plain, [0; 4]);
+            secret
+                .encrypt_in_place(&sample, &mut first, &mut number)
+                .unwrap();
+            flipped.0 |= first ^ plain;
+            flipped.1 |= u32::from_be_bytes(number);
+            secret
+                .decrypt_in_place(&sample, &mut first, &mut number)
+                .unwrap();
+            assert_eq!((first, number), (plain, [0; 4]));
+        }
+        assert_eq!((flipped.0, flipped.1.to_be_bytes()), expected);
+    }
+}
+
+proptest! {
+    #[test]
+    fn only_what_was_sealed_can_be_opened(
+        plain in prop::collection::vec(any::<u8>(), 0..300),
+        number in 0..1_u64 << 62,
+        place: prop::sample::Index,
+        bit in 0..8_u8,
+    ) {
+        let (key, mut sealed) = (Key::new(&[7; 16], [9; 12].into()), plain.clone());
+        let tag = key.seal(number, b"header", &mut sealed);
+        sealed.extend(tag);
+        let open = |number, header: &[u8], mut sealed: Vec<u8>| {
+            let length = key.open(number, header, &mut sealed).ok()?;
+            Some(sealed[..length].to_vec())
+        };
+        prop_assert_eq!(open(number, b"header", sealed.clone()), Some(plain));
+        prop_assert_eq!(open(number ^ 1 << (8 * bit), b"header", sealed.clone()), None);
+        prop_assert_eq!(open(number, b"headed", sealed.clone()), None);
+        let at = place.index(sealed.len());
+        prop_assert_eq!(open(number, b"header", sealed[..at].to_vec()), None);
+        sealed[at] ^= 1 << bit;
+        prop_assert_eq!(open(number, b"header", sealed), None);
+    }
+}
+
+/// Passes on records until there are none.
+fn carry(from: &mut Connection, to: &mut Connection) {
+    while from.wants_write() {
+        let mut records = Vec::new();
+        from.write_tls(&mut records).unwrap();
+        let mut rest = &records[..];
+        while !rest.is_empty() {
+            to.read_tls(&mut rest).unwrap();
+            to.process_new_packets().unwrap();
+        }
+    }
+}
+
+#[test]
+fn aegis_is_used_only_if_both_ends_want_it() {
+    let (cluster, replica) = (ClusterId(7), ReplicaId(1));
+    let identity = Identity::for_test(cluster, replica);
+    let with = |cipher| tls_over_tcp(&identity.clone().with_cipher(cipher)).unwrap();
+    let both = [Cipher::Aegis, Cipher::AesGcm];
+    for ciphers in both
+        .into_iter()
+        .flat_map(|one| both.map(|other| [one, other]))
+    {
+        let name = replica_name(cluster, replica).try_into().unwrap();
+        let caller = ClientConnection::new(Arc::new(with(ciphers[0]).0), name);
+        let called = ServerConnection::new(Arc::new(with(ciphers[1]).1));
+        let (mut caller, mut called) = (caller.unwrap().into(), called.unwrap().into());
+        for _ in 0..2 {
+            carry(&mut caller, &mut called);
+            carry(&mut called, &mut caller);
+        }
+        let (sent, mut read) = ([0x5a; 10_000], [0; 10_000]);
+        caller.writer().write_all(&sent).unwrap();
+        carry(&mut caller, &mut called);
+        called.reader().read_exact(&mut read).unwrap();
+        assert_eq!(read, sent);
+        let expected = match ciphers.map(Cipher::available) == [Cipher::Aegis; 2] {
+            true => CipherSuite::from(AEGIS_NUMBER),
+            false => CipherSuite::TLS13_AES_128_GCM_SHA256,
+        };
+        let agreed = called.negotiated_cipher_suite().unwrap();
+        assert_eq!(agreed.suite(), expected, "{ciphers:?}");
+    }
+}
