@@ -4,21 +4,19 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::time::{Duration, Instant};
 
+use aegis::aegis128l::Aegis128L;
 use anyhow::anyhow;
-use ring::aead::{AES_128_GCM, Aad, LessSafeKey, MAX_TAG_LEN, Nonce, UnboundKey};
 
 /// As much as a train of packets has on any network.
 const PIECE_BYTES: usize = 65_000;
 const SOCKET_BYTES: usize = 4 << 20;
 const PATIENCE: Duration = Duration::from_secs(10);
-/// A buffer needs so much room behind its message.
-pub const SPARE_BYTES: usize = MAX_TAG_LEN;
+/// A buffer needs so much room behind its message, for a tag.
+pub const SPARE_BYTES: usize = 16;
 
 /// One end of a link.
 pub struct Link {
     socket: UdpSocket,
-    /// It protects nothing, and is the same everywhere.
-    key: LessSafeKey,
     /// Datagrams in each direction, which are their nonces. So a lost one is noticed.
     sent: u64,
     received: u64,
@@ -38,10 +36,8 @@ impl Link {
         rustix::net::sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BYTES)?;
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_nonblocking(spins)?;
-        let key = UnboundKey::new(&AES_128_GCM, &[0; 16]).expect("it has 128 bits");
         Ok(Link {
             socket,
-            key: LessSafeKey::new(key),
             sent: 0,
             received: 0,
             datagram: Vec::new(),
@@ -50,12 +46,11 @@ impl Link {
 
     pub fn send(&mut self, message: &[u8]) -> anyhow::Result<()> {
         for piece in message.chunks(PIECE_BYTES) {
-            piece.clone_into(&mut self.datagram);
-            let nonce = next_nonce(&mut self.sent);
-            let sealed = self
-                .key
-                .seal_in_place_append_tag(nonce, Aad::empty(), &mut self.datagram);
-            sealed.expect("a datagram is not too long");
+            self.datagram.resize(piece.len() + SPARE_BYTES, 0);
+            let (contents, tag) = self.datagram.split_at_mut(piece.len());
+            let mut encryptor = next_cipher(&mut self.sent).encryptor(&[]);
+            encryptor.update(piece, contents);
+            tag.copy_from_slice(&encryptor.finalize());
             self.socket.send(&self.datagram)?;
         }
         Ok(())
@@ -74,8 +69,9 @@ impl Link {
             if length == 0 {
                 return Ok(false);
             }
-            let (nonce, datagram) = (next_nonce(&mut self.received), &mut buffer[at..at + length]);
-            let opened = self.key.open_in_place(nonce, Aad::empty(), datagram);
+            let datagram = &mut buffer[at..at + length];
+            let (contents, tag) = datagram.split_last_chunk_mut().ok_or_else(lost)?;
+            let opened = next_cipher(&mut self.received).decrypt_in_place(contents, tag, &[]);
             opened.map_err(|_| lost())?;
         }
         Ok(true)
@@ -93,11 +89,10 @@ impl Link {
     }
 }
 
-fn next_nonce(count: &mut u64) -> Nonce {
+/// The key protects nothing, and is the same everywhere.
+fn next_cipher(count: &mut u64) -> Aegis128L<SPARE_BYTES> {
     *count += 1;
-    let mut nonce = [0; 12];
-    nonce[..8].copy_from_slice(&count.to_le_bytes());
-    Nonce::assume_unique_for_key(nonce)
+    Aegis128L::new(&[0; 16], &u128::from(*count).to_le_bytes())
 }
 
 fn lost() -> anyhow::Error {

@@ -1,4 +1,4 @@
-//! Measures what it costs to encrypt one packet with AES-128-GCM, as QUIC does, with ring and with aws-lc:
+//! Measures what it costs to encrypt one packet as QUIC does: with the AES-128-GCM of ring and of aws-lc, and with AEGIS-128L.
 //!
 //! ```text
 //! cargo run --release --package synod-cryptography
@@ -56,6 +56,14 @@ fn with_aws_lc(packet: &mut [u8]) -> f64 {
     })
 }
 
+fn with_aegis(packet: &mut [u8]) -> f64 {
+    use aegis::aegis128l::Aegis128L;
+    time(|number| {
+        let cipher = Aegis128L::<16>::new(&KEY, &u128::from(number).to_le_bytes());
+        black_box(cipher.encrypt_in_place(packet, &HEADER));
+    })
+}
+
 fn summary(mut times: Vec<f64>) -> String {
     times.sort_by(f64::total_cmp);
     let (lowest, highest) = (times[0], times[times.len() - 1]);
@@ -63,14 +71,14 @@ fn summary(mut times: Vec<f64>) -> String {
 }
 
 fn main() {
-    println!("| Bytes | ring, ns | aws-lc, ns |\n|--:|--:|--:|");
+    println!("| Bytes | ring, ns | aws-lc, ns | AEGIS, ns |\n|--:|--:|--:|--:|");
     for bytes in PACKET_BYTES {
-        let mut packet = vec![1; bytes];
-        let (mut ring, mut aws_lc) = (Vec::new(), Vec::new());
+        let (mut packet, mut times) = (vec![1; bytes], [const { Vec::new() }; 3]);
         for _ in 0..TURNS {
-            ring.push(with_ring(&mut packet));
-            aws_lc.push(with_aws_lc(&mut packet));
+            for (way, times) in [with_ring, with_aws_lc, with_aegis].iter().zip(&mut times) {
+                times.push(way(&mut packet));
+            }
         }
-        println!("| {bytes} | {} | {} |", summary(ring), summary(aws_lc));
+        println!("| {bytes} | {} |", times.map(summary).join(" | "));
     }
 }
