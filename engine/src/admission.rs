@@ -491,6 +491,6 @@ fn skip(mut request: Request, next: CommandNumber) -> Request {
         request.first = request.first.plus(1);
         request.count -= 1;
     }
-    debug_assert!(request.count > 0 && request.commands.len() >= LENGTH_BYTES);
+    assert!(request.count > 0 && request.commands.len() >= LENGTH_BYTES);
     request
 }
