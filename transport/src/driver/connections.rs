@@ -37,18 +37,17 @@ pub struct Connection<S = Stage> {
 }
 
 impl<S> Connection<S> {
-    /// Writes up to `datagrams_max` datagrams to `buffer`. `spare` is an empty one, and may be exchanged for it.
+    /// Writes up to `datagrams_max` datagrams to `buffer`.
     fn transmit(
         &mut self,
         (now, datagrams_max): (Instant, usize),
         buffer: &mut Vec<u8>,
-        spare: &mut Vec<u8>,
     ) -> Option<Transmit> {
         let Some(fragmentation) = &mut self.fragmentation else {
             let packets_max = packets_of(usize::from(self.quic.mtu())).min(datagrams_max);
             return self.quic.transmit(now, packets_max, buffer);
         };
-        fragmentation.transmit(&mut self.quic, (now, datagrams_max), buffer, spare)
+        fragmentation.transmit(&mut self.quic, (now, datagrams_max), buffer)
     }
 
     /// When something has to be done with it, even if nothing arrives.
@@ -120,8 +119,6 @@ pub struct Connections<S = Stage> {
     dirty: VecDeque<usize>,
     /// As of the last output of each.
     deadlines: Deadlines,
-    /// An empty buffer.
-    spare: Vec<u8>,
     /// The connection that was last loaded into the cache.
     loaded: usize,
 }
@@ -156,7 +153,6 @@ impl<S: Prefetch> Connections<S> {
             fresh: Vec::new(),
             dirty: VecDeque::new(),
             deadlines: Deadlines::default(),
-            spare: Vec::new(),
             loaded: usize::MAX,
         }
     }
@@ -355,7 +351,7 @@ impl<S: Prefetch> Connections<S> {
     ) -> Option<Transmit> {
         let connection = self.all[at].as_deref_mut().expect("it is listed");
         let mtu = usize::from(connection.quic.mtu());
-        let transmit = connection.transmit((now, packets_max), buffer, &mut self.spare);
+        let transmit = connection.transmit((now, packets_max), buffer);
         match &transmit {
             // It is the turn of the others. After a short packet there is rarely another one, which is found out while
             // the connection is at hand.
@@ -401,7 +397,7 @@ impl<S: Prefetch> Connections<S> {
     pub fn respond(&mut self, at: usize, now: Instant) -> Option<(Transmit, Vec<u8>)> {
         let connection = self.all.get_mut(at).and_then(Option::as_deref_mut)?;
         let mut contents = Vec::new();
-        match connection.transmit((now, 1), &mut contents, &mut self.spare) {
+        match connection.transmit((now, 1), &mut contents) {
             Some(transmit) => {
                 self.note_output(at);
                 Some((transmit, contents))

@@ -60,14 +60,12 @@ impl Fragmentation {
         }))
     }
 
-    /// Lets QUIC write packets to `buffer`, and makes datagrams of them, of which the kernel takes `datagrams_max` at once. `spare`
-    /// is an empty buffer, and may be exchanged for the other one.
+    /// Lets QUIC write packets to `buffer`, and makes datagrams of them, of which the kernel takes `datagrams_max` at once.
     pub fn transmit(
         &mut self,
         quic: &mut Connection,
         (now, datagrams_max): (Instant, usize),
         buffer: &mut Vec<u8>,
-        spare: &mut Vec<u8>,
     ) -> Option<Transmit> {
         // The count of losses begins anew after the handshake.
         if now >= self.looked_at + LOOK_EVERY && quic.is_established() {
@@ -84,11 +82,9 @@ impl Fragmentation {
         let packet_bytes = transmit.segment_size.unwrap_or(transmit.size);
         // At other times, what is larger is a probe of the path itself.
         if packet_bytes > mtu && quic.is_outgrowing() {
-            let packets = (&buffer[..transmit.size], packet_bytes);
-            transmit.segment_size = Some(cut(packets, mtu, &mut self.packet, spare));
-            transmit.size = spare.len();
-            std::mem::swap(buffer, spare);
-            spare.clear();
+            buffer.truncate(transmit.size);
+            transmit.segment_size = Some(cut((buffer, packet_bytes), mtu, &mut self.packet));
+            transmit.size = buffer.len();
         }
         Some(transmit)
     }

@@ -176,13 +176,8 @@ mod tests {
     /// The datagrams for so many bytes of packets, and those packets.
     fn train(bytes: usize, packet_bytes: usize, datagram_bytes_max: usize) -> [Vec<Vec<u8>>; 2] {
         let packets: Vec<u8> = (0..bytes).map(|at| (at % 251) as u8).collect();
-        let mut train = Vec::new();
-        let size = cut(
-            (&packets, packet_bytes),
-            datagram_bytes_max,
-            &mut 254,
-            &mut train,
-        );
+        let mut train = packets.clone();
+        let size = cut((&mut train, packet_bytes), datagram_bytes_max, &mut 254);
         [train.chunks(size), packets.chunks(packet_bytes)]
             .map(|all| all.map(<[u8]>::to_vec).collect())
     }
