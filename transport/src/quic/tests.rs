@@ -122,6 +122,23 @@ fn a_request_and_its_reply_take_one_packet_each() {
 }
 
 #[test]
+fn acknowledgements_stop_telling_of_gaps_that_the_other_side_has_heard_of() {
+    let mut pair = Pair::linked(OURS, 5, CALM);
+    let id = pair.ends[CALLER].open(Dir::Bi).unwrap();
+    let mut last_packet_after = |lost_percent| {
+        pair.path.lost_percent = lost_percent;
+        for at in [CALLER, CALLED].repeat(200) {
+            pair.ends[at].write(id, &mut vec![1; 100].into());
+            pair.run(5 * CALM.delay);
+        }
+        pair.sent.last().unwrap().1
+    };
+    let [before, _, after] = [0, 20, 0].map(&mut last_packet_after);
+    // Offsets and numbers have become longer, and packets are padded to multiples of 16 bytes.
+    assert!(after <= before + 16, "{before} bytes, and then {after}");
+}
+
+#[test]
 fn a_lone_request_that_is_lost_travels_with_the_first_probes() {
     for bytes in [100, 1_400] {
         let mut pair = Pair::linked(OURS, 4, CALM);
