@@ -109,6 +109,22 @@ fn nothing_is_sent_while_a_busy_leader_asks_to_wait() {
     assert_eq!(world.session.deadline(), Some(world.now.plus(2 * MS)));
 }
 
+#[test]
+fn the_pause_that_a_busy_leader_asks_for_is_not_taken_for_its_silence() {
+    let mut world = open_world();
+    world.act(&Act::Submit(1));
+    world.act(&Act::Up(1));
+    world.act(&Act::Submit(1));
+    let retry_after_us = u32::MAX;
+    let refusal = refused(SESSION, 2, Reason::Busy { retry_after_us });
+    world.session.on_message(world.now, ReplicaId(1), refusal);
+    // The reply to the first command comes during the pause.
+    world.act(&Act::Down(1));
+    assert_eq!(world.session.outstanding(), 1);
+    world.session.tick(world.now.plus(1_000 * MS));
+    assert_eq!(world.session.counters().retries, 0);
+}
+
 /// Otherwise everything that waits would go out after each pause, only to be refused again.
 #[test]
 fn after_busy_no_more_is_on_the_way_than_was_taken_in_and_then_more_by_and_by() {

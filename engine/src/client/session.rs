@@ -159,7 +159,7 @@ impl Session {
             return Err(SubmitError::WouldExceed { commands_max });
         }
         if self.runs.is_empty() {
-            self.waiting_since = now;
+            self.wait_from(now);
             self.retry_factor = 1;
         }
         Ok(self.runs.append(now, commands, count))
@@ -203,7 +203,7 @@ impl Session {
             session,
             sent: false,
         };
-        self.waiting_since = now;
+        self.wait_from(now);
         self.retry_factor = 1;
         true
     }
@@ -416,7 +416,7 @@ impl Session {
             return;
         }
         self.resent_from = Some(from);
-        self.waiting_since = now;
+        self.wait_from(now);
         self.rewind(from);
     }
 
@@ -439,7 +439,7 @@ impl Session {
         self.rewind(self.runs.acknowledged());
         self.resent_from = None;
         self.paused_until = None;
-        self.waiting_since = now;
+        self.wait_from(now);
         self.attach_due = self.id().is_some();
         self.attaching = false;
         self.say_again();
@@ -457,7 +457,7 @@ impl Session {
 
     fn progress(&mut self, now: Time) {
         self.resent_from = None;
-        self.waiting_since = now;
+        self.wait_from(now);
         self.retry_factor = 1;
         self.attaching = false;
         self.probing = false;

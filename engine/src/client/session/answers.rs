@@ -74,6 +74,11 @@ impl Session {
         self.progress(now);
     }
 
+    /// The time for an answer begins. A replica owes none during a pause that it has asked for.
+    pub(super) fn wait_from(&mut self, now: Time) {
+        self.waiting_since = self.paused_until.map_or(now, |until| until.max(now));
+    }
+
     pub(super) fn on_closed(&mut self, session: SessionId) {
         if matches!(self.phase, Phase::Closing { session: own, .. } if own == session) {
             self.phase = Phase::Over;
@@ -99,7 +104,7 @@ impl Session {
                 self.paused_until = Some(now.plus(pause));
                 self.probing = false;
                 // A refusal as busy shows that the replica is alive.
-                self.waiting_since = now;
+                self.wait_from(now);
                 self.rewind(refused.expected);
                 // Sending more than it has room for would only be refused again.
                 self.window = self.on_the_way().max(1);
