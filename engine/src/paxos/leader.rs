@@ -20,7 +20,7 @@ use peer::Peer;
 
 /// A batch has at most this part of what may be in flight, so that several are, and each arrives soon.
 const BATCHES_IN_FLIGHT: usize = 4;
-/// Admitted requests wait about this long at most before they are proposed, once the rate is known.
+/// Requests are admitted for about this long ahead of the proposals, once the rate is known.
 const INTAKE_NS: u64 = 250_000_000;
 /// As many bytes of them may wait in any case, so that a burst after a quiet time is not refused.
 const INTAKE_BYTES_MIN: usize = 256 << 10;
@@ -177,7 +177,7 @@ impl Leader {
         self.window_bytes(config) / BATCHES_IN_FLIGHT
     }
 
-    /// How many bytes of admitted requests may wait.
+    /// How many bytes of admitted requests should wait at most.
     pub fn intake_bytes(&self, config: &Config) -> usize {
         let intake_bytes_max = config.limits.intake_bytes_max;
         let bytes = self.flow.bytes_within(INTAKE_NS);
@@ -349,7 +349,9 @@ impl Leader {
             // It would drop the resent values as well.
             return;
         }
-        let retransmit_ns = peer.patience.duration_ns(config);
+        let awaited = slots.get(received.next());
+        let value_bytes = awaited.map_or(0, |entry| entry.value.len());
+        let retransmit_ns = peer.patience.duration_ns(value_bytes, config);
         if !peer.streaming {
             if reachable {
                 peer.rewind(now, received.next());
