@@ -6,20 +6,22 @@
 mod evictions;
 mod held;
 mod pace;
+mod requests;
 mod room;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 
 use crate::config::Limits;
 use crate::entry::Entry;
 use crate::ids::{ClientId, CommandNumber, IdMap, Owner, SessionId, Slot, Time};
-use crate::sessions::{ApplyOutcome, Rank, SESSION_OUTSTANDING_MAX, SESSIONS_MAX, Sessions};
-use crate::wire::client::{LENGTH_BYTES, Reason, Refused, Request, ServerMessage};
+use crate::sessions::{ApplyOutcome, Rank, SESSIONS_MAX, Sessions};
+use crate::wire::client::{Reason, Refused, Request, ServerMessage};
 
 use evictions::Evictions;
 use pace::Share;
+use requests::{over_limit, repeat, skip};
 use room::Room;
 
 pub use evictions::ABSENCE_NS;
@@ -421,6 +423,11 @@ impl Admission {
         self.evictions.forget_admitted();
     }
 
+    /// From now on, a request is refused if so many bytes are waiting, unless its session has been kept out for long.
+    pub fn limit_intake(&mut self, bytes: usize) {
+        self.room.pace.path_limit = Some(bytes);
+    }
+
     /// Called once per turn with the number of bytes waiting to be proposed. Also discards entries of sessions that no
     /// longer exist, once they are the majority.
     pub fn end_turn(&mut self, now: Time, waiting_bytes: usize, sessions: &Sessions) {
@@ -441,56 +448,6 @@ impl Admission {
     }
 }
 
-/// The cached replies to a repeated request, with a notice about those no longer cached.
-fn repeat(request: &Request, first: CommandNumber, sessions: &Sessions) -> Vec<Bytes> {
-    let session = request.session;
-    let Some(kept) = sessions.cached(session, first, request.end()) else {
-        return Vec::new();
-    };
-    let mut frames = kept.frames;
-    let end = kept.from.min(request.end());
-    if end > first {
-        // These commands were executed but their replies are gone. The client must not conclude that they were not
-        // executed.
-        let gone = ServerMessage::Gone {
-            session,
-            first,
-            end,
-        };
-        frames.insert(0, gone.encode());
-    }
-    frames
-}
-
 fn refuse(expected: CommandNumber, reason: Reason) -> RequestVerdict {
     RequestVerdict::Refuse { expected, reason }
-}
-
-/// The limit that a request exceeds, if any.
-fn over_limit(request: &Request, limits: &Limits) -> Option<u32> {
-    if request.encoded_bytes() > limits.request_bytes_max {
-        return Some(limits.request_bytes_max as u32);
-    }
-    // Only a long request can contain a long command, so the common case costs one comparison.
-    if request.commands.len() > limits.command_bytes_max
-        && request
-            .iter()
-            .any(|command| command.len() > limits.command_bytes_max)
-    {
-        return Some(limits.command_bytes_max as u32);
-    }
-    let outstanding = request.end().0.saturating_sub(request.acknowledged.0);
-    (outstanding > SESSION_OUTSTANDING_MAX).then_some(SESSION_OUTSTANDING_MAX as u32)
-}
-
-/// The part of a request from command `next` on.
-fn skip(mut request: Request, next: CommandNumber) -> Request {
-    while request.first < next {
-        let length = request.commands.get_u32_le() as usize;
-        request.commands.advance(length);
-        request.first = request.first.plus(1);
-        request.count -= 1;
-    }
-    assert!(request.count > 0 && request.commands.len() >= LENGTH_BYTES);
-    request
 }

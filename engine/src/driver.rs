@@ -199,6 +199,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.report_status(now);
         self.out.clear();
         let waiting = self.replica.intake_bytes();
+        self.admission.limit_intake(self.replica.intake_limit());
         self.admission.end_turn(now, waiting, &self.state.sessions);
         self.serving = self.replica.serves();
         self.stages.end_turn(now, &self.replica);

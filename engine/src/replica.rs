@@ -235,12 +235,12 @@ impl Replica {
         }
     }
 
-    /// Whether an entry of `bytes` bytes may be admitted now.
+    /// Whether the intake has memory for an entry of `bytes` bytes.
     pub fn has_room_for(&self, bytes: usize) -> bool {
-        self.batcher.bytes() + bytes <= self.intake_limit()
+        self.batcher.bytes() + bytes <= self.config.limits.intake_bytes_max
     }
 
-    /// How many bytes of admitted entries may wait now.
+    /// How many bytes of requests should wait now. On a slow path that can be less than a single one has.
     pub fn intake_limit(&self) -> usize {
         match &self.role {
             Role::Leader(leader) => leader.intake_bytes(&self.config),

@@ -2,6 +2,7 @@
 //! sessions are refused first.
 
 use crate::ids::Time;
+use crate::turns::SESSION_TURN_BYTES;
 
 /// Minimum retry delay in microseconds: about one turn of a busy leader.
 const RETRY_US_MIN: u32 = 2_000;
@@ -11,6 +12,10 @@ const RETRY_US_MAX: u32 = 500_000;
 const RETRY_US_UNKNOWN: u32 = 20_000;
 /// Minimum time over which the rate is measured.
 const MEASURE_NS: u64 = 10_000_000;
+/// While a session is kept out, it may exceed the limit of the path by one byte for so many that leave the intake.
+const DRAINED_PER_PATH_BYTE: u64 = 2;
+/// The same for the second half of the memory. That soon ends, and then it no longer shows who has waited longer.
+const DRAINED_PER_MEMORY_BYTE: u64 = 32;
 
 #[derive(Clone, Debug, Default)]
 pub struct Pace {
@@ -31,6 +36,8 @@ pub struct Pace {
     generation_ends: u64,
     /// Sessions that contributed during this generation.
     sessions: u64,
+    /// How much should wait at most for the path to the followers, if the protocol says so.
+    pub path_limit: Option<usize>,
 }
 
 /// One session's share of the intake.
@@ -38,6 +45,8 @@ pub struct Pace {
 pub struct Share {
     generation: u64,
     bytes: u64,
+    /// If it has found the intake full since it last got in, how much had drained by then.
+    refused_at: Option<u64>,
 }
 
 impl Pace {
@@ -67,16 +76,22 @@ impl Pace {
         self.left = self.waiting;
     }
 
-    /// Whether a session may add `bytes` to an intake of `limit` bytes. Half of the intake is first come, first
-    /// served; the other half is divided equally among the sessions, so that a greedy session is refused before a
-    /// modest one.
-    pub fn admits(&mut self, share: &mut Share, bytes: usize, limit: usize) -> bool {
+    /// Whether a session may add `bytes` to an intake with memory for `limit` bytes, in which they may have room. Half of the intake
+    /// is first come, first served; the other half is divided equally among the sessions, so that a greedy session is refused
+    /// before a modest one.
+    pub fn admits(
+        &mut self,
+        share: &mut Share,
+        bytes: usize,
+        (has_room, limit): (bool, usize),
+    ) -> bool {
+        if !has_room || self.is_full(bytes, share, limit) {
+            share.refused_at.get_or_insert(self.drained);
+            return false;
+        }
         let (bytes, half) = (bytes as u64, limit as u64 / 2);
         if share.generation != self.generation {
-            *share = Share {
-                generation: self.generation,
-                bytes: 0,
-            };
+            (share.generation, share.bytes) = (self.generation, 0);
         }
         let newcomer = share.bytes == 0;
         let sessions = self.sessions + u64::from(newcomer);
@@ -85,9 +100,23 @@ impl Pace {
             return false;
         }
         self.sessions = sessions;
-        share.bytes += bytes;
+        (share.bytes, share.refused_at) = (share.bytes + bytes, None);
         self.waiting += bytes;
         true
+    }
+
+    /// Whether too much is waiting for this session. The request itself does not count, since the path may allow less than one.
+    ///
+    /// A client that has just been answered takes any room the moment it is free, and one that was sent away would always come too
+    /// late. So that one gets more room as others are served, and not by asking again. Memory does not grow, so long requests leave
+    /// half of it to those who were sent away.
+    fn is_full(&self, bytes: usize, share: &Share, limit: usize) -> bool {
+        let missed = share.refused_at.map_or(0, |at| self.drained - at);
+        let exceeds = |room: usize, per_byte: u64| self.waiting >= room as u64 + missed / per_byte;
+        let gives_way = bytes > SESSION_TURN_BYTES && self.expected > 0;
+        let exceeds_path = |room| exceeds(room, DRAINED_PER_PATH_BYTE);
+        self.path_limit.is_some_and(exceeds_path)
+            || gives_way && exceeds(limit / 2, DRAINED_PER_MEMORY_BYTE)
     }
 
     /// When a client should retry a refused request of `bytes` bytes: after the clients refused before it, so that
@@ -116,6 +145,8 @@ impl Pace {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use super::*;
 
     const MS: u64 = 1_000_000;
@@ -167,22 +198,79 @@ mod tests {
         assert!(pace.retry_after_us(10_000) < 15_000);
     }
 
+    /// The most turns that any of these closed loops waits. In each turn one request is answered, and its client sends the next one at
+    /// once. Clients that were refused return after ten turns.
+    fn longest_wait(clients: usize, bytes: usize, limit: usize, path_limit: Option<usize>) -> u64 {
+        let mut pace = Pace {
+            path_limit,
+            ..Pace::default()
+        };
+        let mut shares = vec![Share::default(); clients];
+        let (mut intake, mut due) = (VecDeque::new(), vec![0; clients]);
+        let (mut answered_at, mut longest) = (vec![0; clients], 0);
+        for turn in 1..=2_000 {
+            let answered = intake.pop_front();
+            pace.turn(Time(turn * MS), intake.len() * bytes);
+            answered.inspect(|client: &usize| answered_at[*client] = turn);
+            let returning: Vec<usize> = (0..clients).filter(|it| due[*it] <= turn).collect();
+            for client in answered.into_iter().chain(returning) {
+                let has_room = (intake.len() + 1) * bytes <= limit;
+                if pace.admits(&mut shares[client], bytes, (has_room, limit)) {
+                    intake.push_back(client);
+                    due[client] = u64::MAX;
+                } else {
+                    pace.retry_after_us(bytes);
+                    due[client] = turn + 10;
+                }
+            }
+            longest = longest.max(turn - answered_at.iter().min().unwrap());
+        }
+        longest
+    }
+
+    #[test]
+    fn clients_that_were_sent_away_are_not_kept_out_by_those_that_got_in() {
+        const CLIENTS: usize = 40;
+        for (bytes, limit, path_limit) in [
+            (1_000, 16 << 20, Some(10_000)),
+            (400_000, 16 << 20, Some(300_000)),
+            (1 << 20, 16 << 20, None),
+        ] {
+            let turns = longest_wait(CLIENTS, bytes, limit, path_limit);
+            assert!(
+                turns <= 4 * CLIENTS as u64,
+                "{turns} turns with {bytes} bytes"
+            );
+        }
+    }
+
+    #[test]
+    fn a_request_longer_than_the_path_allows_gets_in_and_asking_again_gains_nothing() {
+        let mut pace = Pace {
+            path_limit: Some(1_000),
+            ..Pace::default()
+        };
+        let mut share = Share::default();
+        let admitted = (0..1_000).filter(|_| pace.admits(&mut share, 5_000, (true, 1 << 20)));
+        assert_eq!(admitted.count(), 1);
+    }
+
     #[test]
     fn a_greedy_session_is_refused_before_a_modest_one() {
         let mut pace = Pace::default();
         let (mut greedy, mut modest) = (Share::default(), Share::default());
         let mut taken = 0;
-        while pace.admits(&mut greedy, 100, 10_000) {
+        while pace.admits(&mut greedy, 100, (true, 10_000)) {
             taken += 100;
         }
         assert_eq!(taken, 5_000);
         for _ in 0..25 {
-            assert!(pace.admits(&mut modest, 100, 10_000));
+            assert!(pace.admits(&mut modest, 100, (true, 10_000)));
         }
-        assert!(!pace.admits(&mut modest, 100, 10_000));
-        assert!(!pace.admits(&mut greedy, 100, 10_000));
+        assert!(!pace.admits(&mut modest, 100, (true, 10_000)));
+        assert!(!pace.admits(&mut greedy, 100, (true, 10_000)));
         // Once all of it has drained, the shares start again.
         pace.turn(Time(1), 0);
-        assert!(pace.admits(&mut greedy, 100, 10_000));
+        assert!(pace.admits(&mut greedy, 100, (true, 10_000)));
     }
 }

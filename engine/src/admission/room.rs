@@ -65,7 +65,8 @@ impl Room {
                 return Err(self.pace.drained_after_us(&mut account.refused));
             }
         }
-        match has_room && self.pace.admits(share, bytes, limits.intake_bytes_max) {
+        let memory = (has_room, limits.intake_bytes_max);
+        match self.pace.admits(share, bytes, memory) {
             true => Ok(()),
             false => Err(self.pace.retry_after_us(bytes)),
         }

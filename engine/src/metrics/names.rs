@@ -89,7 +89,7 @@ crate::define_metrics! {
     // Batching and proposing.
     /// Admitted requests that wait to be proposed.
     INTAKE_BYTES: Gauge, Bytes;
-    /// As many may wait now; beyond that, clients are refused as busy.
+    /// As many should wait now; beyond that, clients are refused as busy unless they have been kept out for long.
     INTAKE_LIMIT_BYTES: Gauge, Bytes;
     /// Requests of which a part had to wait for later slots, because their session had sent much more than others.
     REQUESTS_DEFERRED: Counter, Requests;
