@@ -217,9 +217,7 @@ pub fn rate_not_held(load: &LoadResult, offered: Load, seconds: u32) -> Option<S
     }
     if load.backlog_max > 0 {
         let waited = counted(load.backlog_max, "command");
-        why.push(format!(
-            "{waited} of one client waited for room at the same time"
-        ));
+        why.push(format!("{waited} or more waited for room at the same time"));
     }
     (!why.is_empty()).then(|| format!("the rate was not held: {}", why.join(", and ")))
 }
