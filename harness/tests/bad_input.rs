@@ -67,6 +67,11 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["run", "--linger", "500", "--system", "raft-rs"],
         &["--linger", "only Synod's"],
     ),
+    (
+        &["run", "--cipher", "aes-gcm", "--system", "etcd"],
+        &["--cipher", "etcd has a network"],
+    ),
+    (&["run", "--segment-mib", "1"], &["'1'", "from 4 to 4"]),
     (&["run", "--seed", "x"], &["--seed", "a whole number"]),
     (&["chaos", "--seconds", "1.5"], &["whole seconds"]),
     (&["run", "--rate", "5", "--outstanding", "5"], &["--rate"]),

@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::common::{Finished, directory, one_at_a_time, run, synod, wait_until};
+use crate::common::{Finished, SMALL_FILES, directory, one_at_a_time, run, synod, wait_until};
 
 /// A short run with results in `out` and data in `data`.
 fn short_run(out: &Path, data: &Path, name: &str) -> Finished {
     let (out, data) = (out.to_str().expect("utf-8"), data.to_str().expect("utf-8"));
     let mut arguments = vec!["run", "--seconds", "1", "--warmup", "0", "--out", out];
     arguments.extend(["--data", data, "--name", name]);
+    arguments.extend(SMALL_FILES);
     run(&arguments)
 }
 
@@ -51,6 +52,7 @@ fn kept_data_holds_no_key() {
     let out = directory();
     let mut arguments = vec!["run", "--seconds", "1", "--warmup", "0", "--keep-data"];
     arguments.extend(["--name", "x", "--out", out.path().to_str().expect("utf-8")]);
+    arguments.extend(SMALL_FILES);
     let finished = run(&arguments);
     assert_eq!(finished.code, Some(0), "{}", finished.stderr);
     let data = out.path().join("x/data");

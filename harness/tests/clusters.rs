@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::common::{Finished, directory, one_at_a_time, run};
+use crate::common::{Finished, SMALL_FILES, directory, one_at_a_time, run};
 
 /// How often a run is tried that the machine spoiled.
 const ATTEMPTS: u32 = 3;
@@ -33,6 +33,7 @@ fn clean_on_network(arguments: &[&str]) -> Option<serde_json::Value> {
 fn run_in(out: &Path, arguments: &[&str]) -> Finished {
     let mut all = vec!["run", "--json", "--name", "test", "--out"];
     all.push(out.to_str().expect("utf-8"));
+    all.extend(SMALL_FILES);
     all.extend_from_slice(arguments);
     run(&all)
 }

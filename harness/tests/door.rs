@@ -6,7 +6,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::common::{Files, Finished, block_on, directory, one_at_a_time, run, synod, wait_until};
+use crate::common::{
+    Files, Finished, SMALL_FILES, block_on, directory, one_at_a_time, run, synod, wait_until,
+};
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::client::ReadMode;
 use synod_node::metrics::{self, Metric};
@@ -15,7 +17,7 @@ use synod_transport::{Client, ClientConfig, MTU_MAX_DEFAULT, Resolver};
 fn measured(out: &Path, arguments: &[&str]) -> Finished {
     let out = out.to_str().expect("utf-8");
     let first = ["run", "--json", "--name", "test", "--out", out];
-    run(&[&first[..], arguments].concat())
+    run(&[&first[..], &SMALL_FILES, arguments].concat())
 }
 
 /// When a line of a log was written, in seconds of its day.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::common::{Finished, directory, one_at_a_time, run, synod};
+use crate::common::{Finished, SMALL_FILES, directory, one_at_a_time, run, synod};
 use rustix::process::{Pid, Signal, kill_process};
 use synod_records::timeline::Timeline;
 
@@ -31,6 +31,7 @@ fn load_of(out: &Path) -> Option<Pid> {
 fn arguments<'a>(load: &[&'a str], out: &'a str) -> Vec<&'a str> {
     let mut arguments = vec!["run", "--json", "--seconds", "3", "--warmup", "0"];
     arguments.extend(["--name", "test", "--out", out]);
+    arguments.extend(SMALL_FILES);
     arguments.extend(load);
     arguments
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::common::{directory, synod};
+use crate::common::{SMALL_FILES, directory, synod};
 use rustix::process::{Pid, Signal, kill_process};
 
 const GUARD: Duration = Duration::from_secs(60);
@@ -40,7 +40,15 @@ struct Experiment<'a> {
 
 /// Itself, three replicas and the load.
 const RUN: Experiment<'_> = Experiment {
-    arguments: &["run", "--seconds", "300", "--outstanding", "1"],
+    arguments: &[
+        "run",
+        "--seconds",
+        "300",
+        "--outstanding",
+        "1",
+        SMALL_FILES[0],
+        SMALL_FILES[1],
+    ],
     processes: 5,
 };
 

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use synod_node::metrics;
 
-use crate::common::{Files, directory, one_at_a_time, synod, wait_for, wait_until};
+use crate::common::{Files, SMALL_FILES, directory, one_at_a_time, synod, wait_for, wait_until};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 /// A bad reader, with what has to live as long as it is one.
@@ -119,6 +119,7 @@ fn a_run_measures_whatever_becomes_of_the_reader_of_its_progress() {
         let directory = directory();
         let mut command = synod();
         command.args(["run", "--seconds", "1", "--warmup", "0", "--replicas", "1"]);
+        command.args(SMALL_FILES);
         command.args(["--outstanding", "16", "--name", "test", "--out"]);
         command.arg(directory.path()).stderr(reader.end);
         // The table goes nowhere either: the results are in their files, and a shell is told as of any filter.

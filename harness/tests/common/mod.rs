@@ -139,6 +139,9 @@ fn wait(child: &mut Child, what: &[&str]) -> Option<i32> {
     }
 }
 
+/// For runs of `synod run` that are not about the files of the log. Those of the usual size keep the disk busy for seconds.
+pub const SMALL_FILES: [&str; 2] = ["--segment-mib", "8"];
+
 /// Each replica fills several segments with zeros when it starts: by default that would be 200 MB.
 const SMALL_SEGMENTS: &str = "[storage]\nsegment_bytes = 4194304\n";
 

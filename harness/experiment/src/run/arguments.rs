@@ -12,6 +12,7 @@ use synod_process::progress::counted;
 use synod_records::load_file::Load;
 use synod_records::surge::Surge;
 use synod_records::system::{System, Transport};
+use synod_storage::config::SEGMENT_BYTES_MAX;
 
 use crate::experiment::{
     CLIENTS_MAX, CONNECTIONS_DEFAULT, Experiment, LOAD_PROCESSES_MAX, MixArguments,
@@ -19,6 +20,9 @@ use crate::experiment::{
 };
 use crate::fault::Fault;
 use crate::power::Skipped;
+
+/// A file of this size still takes the longest value.
+const SEGMENT_MIB_MIN: u64 = 4;
 
 #[derive(Args)]
 #[command(
@@ -132,6 +136,10 @@ pub struct RunArguments {
     /// Bytes of WAL from one snapshot to the next, at least 65536 [default: 268435456]
     #[arg(long, value_name = "BYTES", value_parser = count::<u64>(65_536..=u64::MAX))]
     pub snapshot_distance: Option<u64>,
+    /// Size of one file of the WAL, in MiB. A run with small files begins sooner and needs less room, but makes more of them
+    /// beside the load [default: 64, with as many files prepared as the run needs]
+    #[arg(long, value_name = "MIB", value_parser = count::<u64>(SEGMENT_MIB_MIN..=SEGMENT_BYTES_MAX >> 20))]
+    pub segment_mib: Option<u64>,
     /// Seed of all randomness
     #[arg(long, default_value_t = Experiment::default().seed, value_name = "N", value_parser = count::<u64>(0..=u64::MAX))]
     pub seed: u64,
@@ -176,7 +184,31 @@ impl RunArguments {
                 "--linger: only Synod's batches can linger; leave out this flag or --system",
             ));
         }
+        if let Some(flag) = self
+            .flag_for_our_replicas()
+            .filter(|_| self.system.is_external())
+        {
+            return Err(usage(format!(
+                "{flag}: {} has a network and a log of its own; leave out this flag or --system",
+                self.system.name()
+            )));
+        }
         Ok(())
+    }
+
+    /// One of the given flags that only a replica of ours, or a library inside of one, can follow.
+    fn flag_for_our_replicas(&self) -> Option<&'static str> {
+        let flags = [
+            ("--driver", self.driver.is_some()),
+            ("--cipher", self.cipher.is_some()),
+            ("--no-fragments", self.no_fragments),
+            ("--no-thrift", self.no_thrift),
+            ("--busy-poll", self.busy_poll),
+            ("--mtu", self.mtu.is_some()),
+            ("--segment-mib", self.segment_mib.is_some()),
+        ];
+        let given = flags.into_iter().find(|(_, is_given)| *is_given);
+        given.map(|(flag, _)| flag)
     }
 
     pub fn experiment(&self) -> Experiment {
@@ -198,6 +230,7 @@ impl RunArguments {
             backend: self.backend,
             mtu_max: self.mtu,
             tuning: Tuning {
+                segment_bytes: self.segment_mib.map(|mib| mib << 20),
                 driver: self.driver,
                 cipher: self.cipher,
                 fragments: self.no_fragments.then_some(false),
