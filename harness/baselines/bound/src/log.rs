@@ -1,6 +1,7 @@
 //! A file that is overwritten again and again, as the segments of Synod's WAL are: directly, with a sync for each write.
 
 use std::fs::File;
+use std::hint::black_box;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -15,7 +16,8 @@ pub struct Log {
     pub file: File,
     file_bytes: usize,
     position: usize,
-    /// Of each write, in whole pages.
+    /// Of each write, and the same in whole pages.
+    contents_bytes: usize,
     write_bytes: usize,
     memory: Vec<u8>,
 }
@@ -38,6 +40,7 @@ impl Log {
             file: prepare().with_context(unusable)?,
             file_bytes,
             position: 0,
+            contents_bytes: bytes,
             write_bytes,
             memory: vec![0; write_bytes + 2 * PAGE_BYTES],
         })
@@ -50,9 +53,10 @@ impl Log {
     }
 
     pub fn write(&mut self) -> anyhow::Result<()> {
-        let pages = [IoSlice::new(
-            &self.memory[self.start()..][..self.write_bytes],
-        )];
+        let pages = &self.memory[self.start()..][..self.write_bytes];
+        // Nothing reads this log, so only the cost of the checksum matters.
+        black_box(crc32c::crc32c(&pages[..self.contents_bytes]));
+        let pages = [IoSlice::new(pages)];
         let written = pwritev2(
             &self.file,
             &pages,

@@ -1,11 +1,13 @@
 //! What a machine allows three durable replicas with encrypted links, if the protocol costs nothing.
 //!
-//! Bytes go from a client to a leader and on to two followers, and are answered when two of them have synced. There is no QUIC, no
-//! ballot, no checksum, no session, no state machine, no timer, and nothing is ever sent again. So this replicates nothing that anybody
-//! could use. It tells whether a target is within reach at all: see docs/decisions/46-the-bound.md.
+//! Bytes go from a client to a leader and on to two followers, and are answered when two of them have synced. Each replica takes a
+//! checksum of what it writes, and hashes each command as Synod's state machine does. There is no QUIC, no ballot, no session, no timer,
+//! and nothing is ever sent again. So this replicates nothing that anybody could use. It tells whether a target is within reach at all:
+//! see docs/decisions/46-the-bound.md.
 
 mod link;
 mod log;
+mod machine;
 mod pipeline;
 
 use std::path::PathBuf;
@@ -13,11 +15,12 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, value_parser};
 
+use machine::Machine;
 use pipeline::{Outcome, Pipeline};
 
 const BYTES_MAX: u64 = 64 << 20;
 
-/// Sends, encrypts and syncs as three replicas have to, and does nothing else. Prints JSON with the keys of a run's result.
+/// Sends, encrypts, syncs and applies as three replicas have to, and does nothing else. Prints JSON with the keys of a run's result.
 ///
 /// `harness/scenarios/targets.py --only bound` tries several settings, in turns with Synod and raft-rs.
 #[derive(Parser)]
@@ -54,7 +57,8 @@ fn main() -> anyhow::Result<()> {
     );
     let commands = arguments.outstanding / arguments.slots;
     let value_bytes = (commands * arguments.payload) as usize;
-    let open = |_| Pipeline::open(&arguments.data, value_bytes, arguments.spin);
+    let machine = Machine::new(arguments.payload as usize);
+    let open = |_| Pipeline::open(&arguments.data, value_bytes, machine, arguments.spin);
     let pipelines: Vec<Pipeline> = (0..arguments.slots).map(open).collect::<Result<_, _>>()?;
     // A virtual disk may still be busy with the new files.
     std::thread::sleep(Duration::from_millis(500));

@@ -7,6 +7,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::link::{Link, SPARE_BYTES};
 use crate::log::Log;
+use crate::machine::Machine;
 
 /// The follower that no quorum needs gets at least so much at once, however long that takes to gather.
 const BACKLOG_BYTES_MIN: usize = 256 << 10;
@@ -30,17 +31,24 @@ struct Leader {
     prompt: Link,
     late: Link,
     log: Log,
+    machine: Machine,
     value_bytes: usize,
 }
 
 struct Follower {
     leader: Link,
     log: Log,
+    machine: Machine,
     message_bytes: usize,
 }
 
 impl Pipeline {
-    pub fn open(folder: &Path, value_bytes: usize, spins: bool) -> anyhow::Result<Pipeline> {
+    pub fn open(
+        folder: &Path,
+        value_bytes: usize,
+        machine: Machine,
+        spins: bool,
+    ) -> anyhow::Result<Pipeline> {
         let follower = |message_bytes, spins| {
             let (link, leader) = Link::pair(spins)?;
             let log = Log::create(folder, message_bytes)?;
@@ -49,6 +57,7 @@ impl Pipeline {
                 Follower {
                     leader,
                     log,
+                    machine,
                     message_bytes,
                 },
             ))
@@ -61,6 +70,7 @@ impl Pipeline {
             prompt,
             late,
             log: Log::create(folder, value_bytes)?,
+            machine,
             value_bytes,
         };
         Ok(Pipeline {
@@ -109,6 +119,7 @@ impl Leader {
             self.prompt.send(&self.log.buffer()[..bytes])?;
             self.log.write()?;
             await_answer(&mut self.prompt)?;
+            self.machine.apply(&self.log.buffer()[..bytes]);
             self.client.send(&ANSWER)?;
 
             let mut due = &self.log.buffer()[..bytes];
@@ -136,6 +147,8 @@ impl Follower {
         while self.leader.receive(self.log.buffer(), self.message_bytes)? {
             self.log.write()?;
             self.leader.send(&ANSWER)?;
+            // A real follower would have to learn first that the value is chosen.
+            self.machine.apply(&self.log.buffer()[..self.message_bytes]);
         }
         thread_cpu()
     }
@@ -157,11 +170,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_of_several_datagrams_reaches_all_three_disks() {
+    fn a_value_of_several_datagrams_reaches_all_three_disks_and_machines() {
         let (folder, bytes) = (Path::new(env!("CARGO_MANIFEST_DIR")), BACKLOG_BYTES_MIN);
-        let mut pipeline = Pipeline::open(folder, bytes, false).unwrap();
+        let mut machine = Machine::new(128);
+        let mut pipeline = Pipeline::open(folder, bytes, machine, false).unwrap();
         assert_eq!(pipeline.run(Instant::now()).unwrap().latencies.len(), 1);
         let [first, second] = pipeline.followers;
+        machine.apply(&vec![b'v'; bytes]);
+        assert_ne!(machine, Machine::new(128));
+        assert_eq!(
+            [pipeline.leader.machine, first.machine, second.machine],
+            [machine; 3]
+        );
         for mut log in [pipeline.leader.log, first.log, second.log] {
             let file = log.file.try_clone().unwrap();
             let stored = &mut log.buffer()[..bytes];
