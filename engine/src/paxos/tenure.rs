@@ -18,8 +18,17 @@ pub struct Tenure {
     gave_way_at: Option<Time>,
     /// How long it took until the last value was chosen.
     usual_ns: u64,
-    /// Since when proposals have been waiting for this replica's disk.
-    throttled_since: Option<Time>,
+    throttle: Option<Throttle>,
+}
+
+/// A time in which this replica's disk has been delaying proposals.
+#[derive(Clone, Copy, Debug)]
+struct Throttle {
+    since: Time,
+    /// For how long the others had nothing to do because of that.
+    idle_ns: u64,
+    /// When that was last seen, unless something was proposed since.
+    idle_at: Option<Time>,
 }
 
 impl Tenure {
@@ -47,22 +56,47 @@ impl Tenure {
     pub fn gave_way(&mut self, now: Time, first_ns: u64) {
         self.doublings = (self.doublings_at(now, first_ns) + 1).min(DOUBLINGS_MAX);
         self.gave_way_at = Some(now);
-        self.throttled_since = None;
+        self.throttle = None;
     }
 
-    /// This replica's disk is delaying proposals.
-    pub fn throttled(&mut self, now: Time) {
-        self.throttled_since.get_or_insert(now);
+    /// This replica's disk is delaying proposals. `is_idle` tells whether all earlier ones are chosen.
+    pub fn throttled(&mut self, now: Time, is_idle: bool) {
+        let throttle = self.throttle.get_or_insert(Throttle {
+            since: now,
+            idle_ns: 0,
+            idle_at: None,
+        });
+        throttle.idle_ns += throttle.idle_at.map_or(0, |at| now.since(at));
+        throttle.idle_at = is_idle.then_some(now);
+    }
+
+    /// This replica's disk has room for a proposal.
+    pub fn has_room(&mut self, now: Time) {
+        if self.throttle.is_some() {
+            self.throttled(now, false);
+        }
     }
 
     /// This replica's disk keeps up, or it is not leading.
     pub fn kept_up(&mut self) {
-        self.throttled_since = None;
+        self.throttle = None;
     }
 
-    /// How long this replica's disk has been delaying proposals.
-    pub fn throttled_ns(&self, now: Time) -> u64 {
-        self.throttled_since.map_or(0, |since| now.since(since))
+    /// Whether this replica's disk has left the others idle for most of `patience_ns`. Under full load one of several equal disks is
+    /// always a little behind, and another leader would gain nothing. So after a time without such a loss, the next one is judged.
+    pub fn holds_others_up(&mut self, now: Time, patience_ns: u64) -> bool {
+        let Some(throttle) = &mut self.throttle else {
+            return false;
+        };
+        let lasted_ns = now.since(throttle.since);
+        if lasted_ns < patience_ns {
+            return false;
+        }
+        let is_mostly_idle = throttle.idle_ns > lasted_ns / 2;
+        if !is_mostly_idle {
+            (throttle.since, throttle.idle_ns) = (now, 0);
+        }
+        is_mostly_idle
     }
 }
 
@@ -102,17 +136,30 @@ mod tests {
         assert_eq!(tenure.patience_ns(Time(30), FIRST_NS), 800);
     }
 
+    /// Spends 100 ns in which the others are idle for `idle_ns` of every ten.
+    fn throttle(tenure: &mut Tenure, from: u64, idle_ns: u64) -> bool {
+        for start in (from..from + 100).step_by(10) {
+            tenure.throttled(Time(start), false);
+            tenure.throttled(Time(start + 10 - idle_ns), true);
+            assert!(!tenure.holds_others_up(Time(start + 9), 100));
+            tenure.has_room(Time(start + 10));
+        }
+        tenure.holds_others_up(Time(from + 100), 100)
+    }
+
     #[test]
-    fn a_disk_that_holds_back_is_timed_from_the_first_moment_until_it_keeps_up() {
+    fn a_disk_holds_the_others_up_if_it_leaves_them_idle_most_of_the_time() {
         let mut tenure = Tenure::default();
-        assert_eq!(tenure.throttled_ns(Time(50)), 0);
-        tenure.throttled(Time(50));
-        tenure.throttled(Time(60));
-        assert_eq!(tenure.throttled_ns(Time(70)), 20);
+        assert!(!tenure.holds_others_up(Time(1_000), 100));
+        for from in [1_000, 1_100, 1_200] {
+            assert!(!throttle(&mut tenure, from, 4));
+        }
+        // The good times before don't make up for it.
+        assert!(throttle(&mut tenure, 1_300, 6));
         tenure.kept_up();
-        assert_eq!(tenure.throttled_ns(Time(70)), 0);
-        tenure.throttled(Time(80));
-        tenure.gave_way(Time(90), FIRST_NS);
-        assert_eq!(tenure.throttled_ns(Time(95)), 0);
+        assert!(!tenure.holds_others_up(Time(1_400), 100));
+        assert!(throttle(&mut tenure, 2_000, 6));
+        tenure.gave_way(Time(2_100), FIRST_NS);
+        assert!(!tenure.holds_others_up(Time(2_100), 100));
     }
 }

@@ -226,10 +226,11 @@ impl Replica {
             leader.linger.end_wait();
             if !self.persist.has_room() {
                 if self.batcher.bytes() > 0 {
-                    self.tenure.throttled(now);
+                    self.tenure.throttled(now, leader.in_flight_slots() == 0);
                 }
                 return;
             }
+            self.tenure.has_room(now);
             if !leader.has_room_for(self.batcher.next_bytes(), &self.config) {
                 if self.batcher.bytes() > 0 {
                     leader.note_full(now);
@@ -377,7 +378,7 @@ impl Replica {
             // A quorum hears it, and yet its values are not chosen. Another leader may have more success.
             self.counters.progress_stalls += 1;
             self.retire(now, LeaderEnd::NoProgress);
-        } else if self.tenure.throttled_ns(now) >= patience_ns && self.others_keep_up(now) {
+        } else if self.tenure.holds_others_up(now, patience_ns) && self.others_keep_up(now) {
             self.counters.disk_handovers += 1;
             self.retire(now, LeaderEnd::DiskSlow);
         }

@@ -56,6 +56,25 @@ fn a_leader_whose_disk_holds_all_others_up_hands_over_once() {
 }
 
 #[test]
+fn a_leader_whose_disk_is_a_little_slower_than_the_others_stays() {
+    with_seeds(3, |seed| {
+        let mut plan = Plan::calm(3, seed);
+        // As by default, the window keeps a follower's disk far from its limit.
+        plan.limits.unsynced_bytes_max = 256 << 10;
+        plan.limits.window_bytes_max = 32 << 10;
+        let mut world = flood(World::new(plan));
+        let first = leader(&mut world)?;
+        for replica in world.replicas() {
+            world.limp(replica, if replica == first { 3_000 } else { 2_000 });
+        }
+        world.run_ms(10_000)?;
+        assert_eq!(total(&world, metrics::DISK_HANDOVERS), 0);
+        assert_eq!(world.serving(), Some(first));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_pause_of_the_whole_machine_changes_no_leader() {
     with_seeds(10, |seed| {
         let mut world = loaded(Plan::calm(3, seed), 1, 1_000_000, 16);

@@ -62,7 +62,11 @@ pub fn flooded(mut plan: Plan) -> World {
     plan.limits.window_bytes_max = 64 << 10;
     plan.limits.peer_bytes_max = 32 << 10;
     plan.limits.cache_bytes_max = 32 << 10;
-    let mut world = World::new(plan);
+    flood(World::new(plan))
+}
+
+/// Adds the clients of [`flooded`].
+pub fn flood(mut world: World) -> World {
     for index in 0..4 {
         world.add_client(ClientPlan {
             window: 64,
