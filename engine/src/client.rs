@@ -9,4 +9,4 @@ mod session;
 
 pub use event::{Event, SessionCounters, SessionError, SubmitError};
 pub use runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};
-pub use session::{Session, SessionConfig};
+pub use session::{BUSY_NS_MAX, Session, SessionConfig};

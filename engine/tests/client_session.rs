@@ -250,13 +250,33 @@ fn a_leader_that_stalls_is_asked_again_for_the_oldest_request_only() {
 }
 
 #[test]
-fn no_replica_sends_a_client_away_for_longer_than_a_second() {
+fn no_replica_sends_a_client_away_for_longer_than_four_seconds() {
     let mut world = open_world();
     world.act(&Act::Submit(1));
     let retry_after_us = u32::MAX;
     let refusal = refused(SESSION, 1, Reason::Busy { retry_after_us });
     world.session.on_message(world.now, ReplicaId(1), refusal);
-    assert!(world.session.deadline() <= Some(world.now.plus(1_000 * MS)));
+    assert!(world.session.deadline() <= Some(world.now.plus(4_000 * MS)));
+}
+
+#[test]
+fn a_long_request_has_the_time_to_arrive_before_it_is_sent_again() {
+    let mut world = open_world();
+    // 480 kB.
+    world.act(&Act::Submit(40_000));
+    assert_eq!(world.session.deadline(), Some(world.now.plus(960 * MS)));
+}
+
+#[test]
+fn a_leader_that_is_elected_again_gets_what_it_has_forgotten_at_once() {
+    let mut world = open_world();
+    world.act(&Act::Submit(1));
+    world.connected.get_mut(&1).expect("connected").up.clear();
+    for act in [Act::Lead(1), Act::Down(1)] {
+        world.act(&act);
+    }
+    // Who it is, and the request.
+    assert_eq!(waiting(&world, 1), 2);
 }
 
 /// After a restart of the cluster, the leader may be known before it can be reached. Whoever has asked others meanwhile would wait for

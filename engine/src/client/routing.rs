@@ -62,7 +62,8 @@ impl Routing {
         self.connected.remove(replica);
     }
 
-    /// Handles an announcement of the leader of `ballot`. Returns whether the target changed.
+    /// Handles an announcement of the leader of `ballot`. Returns whether the target changed, or was elected again and has
+    /// therefore forgotten what it had admitted.
     ///
     /// A higher ballot without a leader does not change the target: a candidate on the far side of a partition
     /// announces one too, and a target that has really lost its leadership will refuse requests.
@@ -71,10 +72,10 @@ impl Routing {
         if !news {
             return false;
         }
-        self.ballot = ballot;
+        let is_first = std::mem::replace(&mut self.ballot, ballot) == Ballot::ZERO;
         self.leader = leader.filter(|leader| self.replicas.contains(*leader));
         match self.leader {
-            Some(leader) => self.aim(Some(leader)),
+            Some(leader) => self.aim(Some(leader)) || !is_first,
             None => false,
         }
     }

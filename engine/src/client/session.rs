@@ -21,6 +21,8 @@ use super::routing::Routing;
 use super::runs::{OUTSTANDING_BYTES_MAX, Run, Runs};
 use held::HeldCommands;
 
+pub use answers::BUSY_NS_MAX;
+
 /// The retry delay doubles up to this factor as long as nothing comes back.
 const RETRY_FACTOR_MAX: u64 = 8;
 
@@ -39,7 +41,7 @@ pub struct SessionConfig {
     /// Maximum bytes of one run of commands or queries. It must not exceed the `request_bytes_max` of the replicas,
     /// which is [`REQUEST_BYTES_MAX`](super::REQUEST_BYTES_MAX) by default.
     pub request_bytes_max: usize,
-    /// If nothing comes back for this long, the oldest request is resent.
+    /// If nothing comes back for this long, the oldest request is resent. A long one has at least the time that it takes at 4 Mbit/s.
     pub retry_after_ns: u64,
     /// If a command is not answered within this time, it is reported as late.
     pub deadline_ns: u64,
@@ -469,20 +471,6 @@ impl Session {
         self.runs.clear();
         self.queries.clear();
         self.events.push_back(Event::Failed(failure));
-    }
-
-    fn retry_at(&self) -> Option<Time> {
-        let waiting = match self.phase {
-            Phase::Opening { .. } | Phase::Closing { .. } => true,
-            Phase::Open(_) => !self.runs.is_empty(),
-            Phase::Over => false,
-        };
-        let after = self.config.retry_after_ns * self.retry_factor;
-        let since = waiting.then_some(self.waiting_since);
-        let queries = self.queries.waiting_since();
-        let queries = queries.filter(|_| !self.config.reads.is_for_any_replica());
-        let since = since.into_iter().chain(queries).min();
-        since.map(|since| since.plus(after))
     }
 }
 

@@ -1,14 +1,15 @@
 //! What a session makes of each answer of a replica.
 
 use crate::client::event::{Event, SessionError};
-use crate::client::runs::skip_items;
+use crate::client::runs::{Runs, skip_items};
 use crate::ids::{CommandNumber, ReplicaId, SessionId, Time};
 use crate::wire::client::{Reason, Refused, Replies};
+use crate::wire::slow_transfer_ns;
 
 use super::{Phase, Session};
 
 /// The longest delay that a busy replica can impose.
-pub(super) const BUSY_NS_MAX: u64 = 1_000_000_000;
+pub const BUSY_NS_MAX: u64 = 4_000_000_000;
 /// The window grows by one for every this many answered commands. If it grew faster, many commands would be refused as busy,
 /// and would have to wait twice.
 const WINDOW_GROWTH: u64 = 16;
@@ -77,6 +78,26 @@ impl Session {
     /// The time for an answer begins. A replica owes none during a pause that it has asked for.
     pub(super) fn wait_from(&mut self, now: Time) {
         self.waiting_since = self.paused_until.map_or(now, |until| until.max(now));
+    }
+
+    /// When the target has been silent for too long. It cannot answer before it has the oldest run, and a copy would only queue up
+    /// behind that.
+    pub(super) fn retry_at(&self) -> Option<Time> {
+        let after = |since: Time, runs: &Runs| {
+            let bytes = runs.iter().next().map_or(0, |run| run.commands.len());
+            let patience_ns = self.config.retry_after_ns.max(slow_transfer_ns(bytes));
+            since.plus(patience_ns * self.retry_factor)
+        };
+        let waiting = match self.phase {
+            Phase::Opening { .. } | Phase::Closing { .. } => true,
+            Phase::Open(_) => !self.runs.is_empty(),
+            Phase::Over => false,
+        };
+        let commands = waiting.then(|| after(self.waiting_since, &self.runs));
+        let queries = self.queries.waiting_since();
+        let queries = queries.filter(|_| !self.config.reads.is_for_any_replica());
+        let queries = queries.map(|since| after(since, self.queries.runs()));
+        commands.into_iter().chain(queries).min()
     }
 
     pub(super) fn on_closed(&mut self, session: SessionId) {

@@ -2,15 +2,13 @@
 //! would delay everything that follows.
 
 use crate::config::Config;
+use crate::wire::slow_transfer_ns;
 
 /// What was sent again in vain is sent again after twice the time, up to this power of two.
 const RESEND_DOUBLINGS_MAX: u32 = 2;
 /// A path is believed to become at most so many times slower within one round trip. A stall of either replica, of a disk or of the
 /// network holds up all values that are under way, and says nothing about the next ones.
 const SLOWDOWN_MAX: u64 = 3;
-/// The latency of short values says nothing about a long one, so that may take as long as it does at 4 Mbit/s. A loss is usually noticed
-/// earlier, on evidence.
-const NS_PER_BYTE: u64 = 2_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Patience {
@@ -28,7 +26,7 @@ impl Patience {
         let retransmit_ns = config.timers.retransmit_ns;
         let credible_ns = SLOWDOWN_MAX * self.expected_ns.max(retransmit_ns);
         let usual_ns = retransmit_ns.max(2 * self.latency_ns.min(credible_ns));
-        let usual_ns = usual_ns.max(value_bytes as u64 * NS_PER_BYTE);
+        let usual_ns = usual_ns.max(slow_transfer_ns(value_bytes));
         usual_ns << self.resends.min(RESEND_DOUBLINGS_MAX)
     }
 }
