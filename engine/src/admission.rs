@@ -7,6 +7,7 @@ mod evictions;
 mod held;
 mod pace;
 mod requests;
+mod returns;
 mod room;
 
 use std::collections::{BTreeSet, HashMap, HashSet};

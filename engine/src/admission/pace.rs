@@ -1,12 +1,13 @@
 //! How fast the intake drains and which sessions fill it. This decides when a refused client should retry and which
 //! sessions are refused first.
 
+use super::returns::Returns;
 use crate::ids::Time;
 use crate::turns::SESSION_TURN_BYTES;
 
 /// Minimum retry delay in microseconds: about one turn of a busy leader.
 const RETRY_US_MIN: u32 = 2_000;
-/// Maximum retry delay in microseconds, since the drain rate may change.
+/// Maximum retry delay in microseconds, since the drain rate may change. Only a crowd of long requests waits longer.
 const RETRY_US_MAX: u32 = 500_000;
 /// Retry delay while the rate is still unknown.
 const RETRY_US_UNKNOWN: u32 = 20_000;
@@ -19,6 +20,8 @@ const DRAINED_PER_MEMORY_BYTE: u64 = 32;
 
 #[derive(Clone, Debug, Default)]
 pub struct Pace {
+    /// The time of the last turn.
+    now: Time,
     /// Bytes in the intake.
     waiting: u64,
     /// The same after the last turn.
@@ -31,6 +34,9 @@ pub struct Pace {
     measured_drained: u64,
     /// Bytes of refused requests whose clients were told when to retry, less what has drained since.
     expected: u64,
+    /// Long requests that were refused once, and those that were refused again. The latter need not wait behind the former.
+    returns: Returns,
+    repeated_returns: Returns,
     /// Shares start again from zero whenever everything that was waiting has drained.
     generation: u64,
     generation_ends: u64,
@@ -53,7 +59,7 @@ impl Pace {
     /// Called once per turn with the number of bytes waiting.
     pub fn turn(&mut self, now: Time, waiting: usize) {
         let drained = self.waiting.saturating_sub(waiting as u64);
-        self.waiting = waiting as u64;
+        (self.now, self.waiting) = (now, waiting as u64);
         self.drained += drained;
         self.expected = self.expected.saturating_sub(drained);
         if self.drained >= self.generation_ends {
@@ -78,13 +84,29 @@ impl Pace {
 
     /// Whether a session may add `bytes` to an intake with memory for `limit` bytes, in which they may have room. Half of the intake
     /// is first come, first served; the other half is divided equally among the sessions, so that a greedy session is refused
-    /// before a modest one.
-    pub fn admits(
+    /// before a modest one. A refusal says after how many microseconds to try again.
+    pub fn admit(
         &mut self,
         share: &mut Share,
         bytes: usize,
-        (has_room, limit): (bool, usize),
-    ) -> bool {
+        memory: (bool, usize),
+    ) -> Result<(), u32> {
+        let was_refused = share.refused_at.is_some();
+        if self.takes(share, bytes, memory) {
+            return Ok(());
+        }
+        let us = self.retry_after_us(bytes);
+        if bytes <= SESSION_TURN_BYTES {
+            return Err(us);
+        }
+        let returns = match was_refused {
+            true => &mut self.repeated_returns,
+            false => &mut self.returns,
+        };
+        Err(us.max(returns.append(self.now, bytes, self.rate)))
+    }
+
+    fn takes(&mut self, share: &mut Share, bytes: usize, (has_room, limit): (bool, usize)) -> bool {
         if !has_room || self.is_full(bytes, share, limit) {
             share.refused_at.get_or_insert(self.drained);
             return false;
@@ -121,7 +143,7 @@ impl Pace {
 
     /// When a client should retry a refused request of `bytes` bytes: after the clients refused before it, so that
     /// they do not all return at once.
-    pub fn retry_after_us(&mut self, bytes: usize) -> u32 {
+    fn retry_after_us(&mut self, bytes: usize) -> u32 {
         let mut expected = self.expected.saturating_add(bytes as u64);
         let us = self.drained_after_us(&mut expected);
         self.expected = expected;
@@ -215,11 +237,13 @@ mod tests {
             let returning: Vec<usize> = (0..clients).filter(|it| due[*it] <= turn).collect();
             for client in answered.into_iter().chain(returning) {
                 let has_room = (intake.len() + 1) * bytes <= limit;
-                if pace.admits(&mut shares[client], bytes, (has_room, limit)) {
+                if pace
+                    .admit(&mut shares[client], bytes, (has_room, limit))
+                    .is_ok()
+                {
                     intake.push_back(client);
                     due[client] = u64::MAX;
                 } else {
-                    pace.retry_after_us(bytes);
                     due[client] = turn + 10;
                 }
             }
@@ -245,13 +269,32 @@ mod tests {
     }
 
     #[test]
+    fn a_crowd_of_long_requests_returns_no_faster_than_a_leader_can_take_it() {
+        const MIB: usize = 1 << 20;
+        let mut pace = running();
+        let mut refuse = |share: &mut Share, bytes| {
+            let refusal = pace.admit(share, bytes, (false, 16 * MIB));
+            refusal.expect_err("there is no room")
+        };
+        let mut shares = [Share::default(); 400];
+        let hints = shares.each_mut().map(|share| refuse(share, MIB));
+        // A few of them wait no longer than short ones, however slowly the intake drains.
+        assert_eq!(hints[31], RETRY_US_MAX);
+        assert_eq!([hints[63], hints[127]], [1_000_000, 2_000_000]);
+        assert_eq!(hints[399], 4_000_000);
+        // Neither a short request waits behind them, nor one that has had its turn.
+        assert_eq!(refuse(&mut Share::default(), 100), RETRY_US_MAX);
+        assert_eq!(refuse(&mut shares[0], MIB), RETRY_US_MAX);
+    }
+
+    #[test]
     fn a_request_longer_than_the_path_allows_gets_in_and_asking_again_gains_nothing() {
         let mut pace = Pace {
             path_limit: Some(1_000),
             ..Pace::default()
         };
         let mut share = Share::default();
-        let admitted = (0..1_000).filter(|_| pace.admits(&mut share, 5_000, (true, 1 << 20)));
+        let admitted = (0..1_000).filter(|_| pace.takes(&mut share, 5_000, (true, 1 << 20)));
         assert_eq!(admitted.count(), 1);
     }
 
@@ -260,17 +303,17 @@ mod tests {
         let mut pace = Pace::default();
         let (mut greedy, mut modest) = (Share::default(), Share::default());
         let mut taken = 0;
-        while pace.admits(&mut greedy, 100, (true, 10_000)) {
+        while pace.takes(&mut greedy, 100, (true, 10_000)) {
             taken += 100;
         }
         assert_eq!(taken, 5_000);
         for _ in 0..25 {
-            assert!(pace.admits(&mut modest, 100, (true, 10_000)));
+            assert!(pace.takes(&mut modest, 100, (true, 10_000)));
         }
-        assert!(!pace.admits(&mut modest, 100, (true, 10_000)));
-        assert!(!pace.admits(&mut greedy, 100, (true, 10_000)));
+        assert!(!pace.takes(&mut modest, 100, (true, 10_000)));
+        assert!(!pace.takes(&mut greedy, 100, (true, 10_000)));
         // Once all of it has drained, the shares start again.
         pace.turn(Time(1), 0);
-        assert!(pace.admits(&mut greedy, 100, (true, 10_000)));
+        assert!(pace.takes(&mut greedy, 100, (true, 10_000)));
     }
 }

@@ -65,11 +65,8 @@ impl Room {
                 return Err(self.pace.drained_after_us(&mut account.refused));
             }
         }
-        let memory = (has_room, limits.intake_bytes_max);
-        match self.pace.admits(share, bytes, memory) {
-            true => Ok(()),
-            false => Err(self.pace.retry_after_us(bytes)),
-        }
+        self.pace
+            .admit(share, bytes, (has_room, limits.intake_bytes_max))
     }
 
     /// These commands of a client were admitted.
