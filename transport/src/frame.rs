@@ -2,6 +2,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use synod_engine::wire::FRAME_PREFIX_BYTES;
+use synod_engine::wire::client::RUN_HEAD_BYTES;
 
 use crate::total::{Reservation, Total};
 
@@ -17,19 +18,28 @@ pub struct FrameCutter {
     /// Limits the total size of incomplete frames, together with other streams.
     shared: Option<(Total, usize)>,
     held: Option<Reservation>,
+    /// What is still to come of a frame that is skipped.
+    skip_bytes: usize,
 }
 
-/// The data is not a sequence of valid frames. The connection must be closed, because the next frame cannot be found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+/// Why there is no frame. Unless one was only skipped, the connection must be closed, because the next frame cannot be found.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     #[error("a frame of {bytes} bytes is over the limit of {bytes_max} bytes")]
     OverLimit { bytes: usize, bytes_max: usize },
     #[error("a frame of no bytes has no kind")]
     Empty,
-    #[error(
-        "too many unfinished requests of all clients wait here: send requests without a pause inside"
-    )]
-    Crowded,
+    #[error("a frame of {} bytes was skipped: too many others are incomplete", .0.bytes)]
+    Skipped(SkippedFrame),
+}
+
+/// A frame that found no room among the incomplete ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SkippedFrame {
+    /// Its first [`RUN_HEAD_BYTES`].
+    pub head: Bytes,
+    /// Its whole length.
+    pub bytes: usize,
 }
 
 impl FrameCutter {
@@ -42,10 +52,12 @@ impl FrameCutter {
             partial: BytesMut::new(),
             shared: None,
             held: None,
+            skip_bytes: 0,
         }
     }
 
-    /// From now on, incomplete frames count towards this total, and are rejected if they exceed its limit.
+    /// From now on, incomplete frames count towards this total, and are skipped if they exceed its limit. Those that are no
+    /// longer than what is kept of a skipped one always have room.
     pub fn share(&mut self, unfinished: Total, bytes_max: usize) {
         self.shared = Some((unfinished, bytes_max));
     }
@@ -57,6 +69,11 @@ impl FrameCutter {
 
     /// The next complete frame without its length prefix, or `None` when `chunk` has been used up.
     pub fn cut(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, FrameError> {
+        if self.skip_bytes > 0 {
+            let available = self.skip_bytes.min(chunk.len());
+            chunk.advance(available);
+            self.skip_bytes -= available;
+        }
         if !self.take_prefix(chunk) {
             return Ok(None);
         }
@@ -74,23 +91,42 @@ impl FrameCutter {
             self.prefix_bytes = 0;
             return Ok(Some(chunk.split_to(length)));
         }
-        if self.partial.is_empty() {
-            if let Some((unfinished, bytes_max)) = &self.shared {
-                let held = unfinished.hold(length, *bytes_max);
-                self.held = Some(held.ok_or(FrameError::Crowded)?);
-            }
-            self.partial.reserve(length);
+        match chunk.is_empty() {
+            true => Ok(None),
+            false => self.collect(chunk, length),
         }
-        let missing = length - self.partial.len();
+    }
+
+    /// Takes what `chunk` has of a frame of `length` bytes that spans several chunks.
+    fn collect(&mut self, chunk: &mut Bytes, length: usize) -> Result<Option<Bytes>, FrameError> {
+        let mut kept = length;
+        if let Some((unfinished, bytes_max)) = &self.shared
+            && length > RUN_HEAD_BYTES
+        {
+            if self.partial.is_empty() {
+                self.held = unfinished.hold(length, *bytes_max);
+            }
+            if self.held.is_none() {
+                kept = RUN_HEAD_BYTES;
+            }
+        }
+        let missing = kept - self.partial.len();
+        self.partial.reserve(missing);
         let available = missing.min(chunk.len());
         self.partial.extend_from_slice(&chunk[..available]);
         chunk.advance(available);
         if available < missing {
             return Ok(None);
         }
-        self.prefix_bytes = 0;
-        self.held = None;
-        Ok(Some(std::mem::take(&mut self.partial).freeze()))
+        (self.prefix_bytes, self.held, self.skip_bytes) = (0, None, length - kept);
+        let content = std::mem::take(&mut self.partial).freeze();
+        if kept == length {
+            return Ok(Some(content));
+        }
+        Err(FrameError::Skipped(SkippedFrame {
+            head: content,
+            bytes: length,
+        }))
     }
 
     /// Takes bytes of the length prefix from `chunk`, and returns whether it is complete.
@@ -141,6 +177,7 @@ mod tests {
         fn any_chunking_gives_the_frames_of_the_naive_cutter(
             contents in prop::collection::vec(prop::collection::vec(any::<u8>(), 1..300), 0..30),
             cuts in prop::collection::vec(1usize..120, 1..60),
+            room in 0usize..400,
         ) {
             let mut stream = BytesMut::new();
             for content in &contents {
@@ -148,6 +185,10 @@ mod tests {
                 stream.put_slice(content);
             }
             let mut cutter = FrameCutter::new(300);
+            let others = Total::default();
+            others.add(1);
+            cutter.share(others.clone(), 1 + room);
+            // Each frame or its head, with its whole length.
             let mut frames = Vec::new();
             let mut rest = &stream[..];
             for cut in cuts.iter().cycle() {
@@ -155,10 +196,25 @@ mod tests {
                     break;
                 }
                 let (chunk, after) = rest.split_at((*cut).min(rest.len()));
-                frames.extend(cut_all(&mut cutter, chunk).expect("well-formed"));
+                let mut chunk = Bytes::copy_from_slice(chunk);
+                while let Some(outcome) = cutter.cut(&mut chunk).transpose() {
+                    frames.push(match outcome {
+                        Ok(frame) => (frame.len(), frame),
+                        Err(FrameError::Skipped(frame)) => (frame.bytes, frame.head),
+                        Err(error) => panic!("{error}"),
+                    });
+                }
+                prop_assert!(chunk.is_empty());
                 rest = after;
             }
-            prop_assert_eq!(frames, naive(&stream));
+            let expected = naive(&stream);
+            prop_assert_eq!(frames.len(), expected.len());
+            for ((bytes, kept), whole) in frames.iter().zip(&expected) {
+                prop_assert_eq!(*bytes, whole.len());
+                let is_head = *bytes > room && whole.get(..RUN_HEAD_BYTES) == Some(kept);
+                prop_assert!(is_head || kept == whole);
+            }
+            prop_assert_eq!(others.bytes(), 1);
         }
     }
 
@@ -174,27 +230,26 @@ mod tests {
     fn frames_that_do_not_end_are_bounded_together_and_give_back_what_they_held() {
         let unfinished = Total::default();
         let cutter = || {
-            let mut cutter = FrameCutter::new(16);
-            cutter.share(unfinished.clone(), 20);
+            let mut cutter = FrameCutter::new(200);
+            cutter.share(unfinished.clone(), 250);
             cutter
         };
         let (mut one, mut two) = (cutter(), cutter());
-        assert_eq!(cut_all(&mut one, &[16, 0, 0, 0, 1]), Ok(vec![]));
-        assert_eq!(
-            cut_all(&mut two, &[5, 0, 0, 0, 1]),
-            Err(FrameError::Crowded)
-        );
-        // A complete frame was never counted.
-        assert!(cut_all(&mut cutter(), &[2, 0, 0, 0, 1, 2]).is_ok());
-        assert_eq!(unfinished.bytes(), 16);
-        assert_eq!(
-            cut_all(&mut one, &[1; 15]).map(|frames| frames.len()),
-            Ok(1)
-        );
-        let mut three = cutter();
-        assert_eq!(cut_all(&mut three, &[5, 0, 0, 0, 1]), Ok(vec![]));
-        assert_eq!(unfinished.bytes(), 5);
-        drop(three);
+        assert_eq!(cut_all(&mut one, &[200, 0, 0, 0, 1]), Ok(vec![]));
+        assert_eq!(cut_all(&mut two, &[100, 0, 0, 0, 1]), Ok(vec![]));
+        assert_eq!(unfinished.bytes(), 200);
+        let frames = cut_all(&mut one, &[1; 199]);
+        assert_eq!(frames.map(|frames| frames.len()), Ok(1));
+        // The other one stays skipped, although there is room now.
+        let rest = cut_all(&mut two, &[1; 99]);
+        assert!(matches!(rest, Err(FrameError::Skipped(_))), "{rest:?}");
+        // Content that comes in one piece is never counted.
+        assert_eq!(cut_all(&mut one, &[100, 0, 0, 0]), Ok(vec![]));
+        assert!(cut_all(&mut one, &[1; 100]).is_ok());
+        assert_eq!(unfinished.bytes(), 0);
+        assert_eq!(cut_all(&mut one, &[100, 0, 0, 0, 1]), Ok(vec![]));
+        assert_eq!(unfinished.bytes(), 100);
+        drop(one);
         assert_eq!(unfinished.bytes(), 0);
     }
 

@@ -6,17 +6,15 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use quinn::Connection;
-use synod_engine::ids::{ClientId, CommandNumber, Owner, SessionId};
+use synod_engine::ids::{ClientId, Owner};
 use synod_engine::wire::DecodeError;
-use synod_engine::wire::client::{
-    ClientMessage, MembersReply, Queries, Reason, Refused, ServerMessage, TransferRefusal,
-    Unanswered,
-};
 
 use crate::arrivals::ClientShare;
+use crate::busy::{busy, skipped};
 use crate::close::CloseCode;
 use crate::counters::Counters;
 use crate::endpoint;
+use crate::frame::FrameError;
 use crate::handshake::ClientConnection;
 use crate::holder::ClientIdentity;
 use crate::inbox::InboxShared;
@@ -260,20 +258,27 @@ impl Gateway {
         reader.share(self.unfinished.clone(), bytes_max);
         let mut frames = Vec::new();
         loop {
-            match reader.many(&mut frames).await {
-                Ok(()) => {}
+            let skipped_frame = match reader.many(&mut frames).await {
+                Ok(()) => None,
+                Err(FrameReadError::Frame(FrameError::Skipped(frame))) => Some(frame),
                 Err(FrameReadError::Frame(error)) => {
                     return self.violation(connection, &error.to_string());
                 }
                 Err(FrameReadError::Finished | FrameReadError::Stream(_)) => return,
-            }
+            };
             let bytes: usize = frames.iter().map(Bytes::len).sum();
             self.counters
                 .client_received
                 .add(frames.len() as u64, bytes as u64);
             self.inbox.offer_client(&mut share, &mut frames);
-            for frame in frames.drain(..) {
-                if let Err(reason) = self.refuse(queue, frame) {
+            let retry_us = self.limits.busy_retry_us;
+            let refusals = frames.drain(..).map(|frame| busy(frame, retry_us));
+            let last = skipped_frame.map(|frame| {
+                let turn_us = self.lock().return_times.skip(Instant::now(), frame.bytes);
+                skipped(frame.head, turn_us.max(retry_us))
+            });
+            for refusal in refusals.chain(last) {
+                if let Err(reason) = self.refuse(queue, refusal) {
                     return self.violation(connection, &reason);
                 }
             }
@@ -281,9 +286,9 @@ impl Gateway {
     }
 
     /// Refuses a request as busy before it reaches the engine.
-    fn refuse(&self, queue: &OutQueue, frame: Bytes) -> Result<(), String> {
+    fn refuse(&self, queue: &OutQueue, refusal: Result<Bytes, DecodeError>) -> Result<(), String> {
         self.counters.inbox_refused.add(1);
-        let refused = busy(frame, self.limits.busy_retry_us).map_err(|error| error.to_string())?;
+        let refused = refusal.map_err(|error| error.to_string())?;
         match queue.push(&refused, &Bytes::new()) {
             Pushed::First | Pushed::Queued => queue.flush(),
             // If a client sends without reading its refusals, it is disconnected when the next reply is queued.
@@ -305,43 +310,4 @@ impl Gateway {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("no holder of the gateway panics")
     }
-}
-
-/// The answer to a frame for which there is no room now. Under overload, a refusal must be cheaper than the work it
-/// avoids.
-pub fn busy(frame: Bytes, retry_after_us: u32) -> Result<Bytes, DecodeError> {
-    let reason = Reason::Busy { retry_after_us };
-    let (session, expected) = match ClientMessage::decode(frame)? {
-        ClientMessage::Request(request) => (request.session, request.first),
-        // The following requests will be refused as well, and the client will attach to its session again.
-        ClientMessage::Attach { session, .. } => (session, CommandNumber::default()),
-        ClientMessage::Close { session } => (session, CommandNumber(u64::MAX)),
-        // There is no session to refer to yet.
-        ClientMessage::Open { token } => (SessionId::NONE, CommandNumber(token)),
-        ClientMessage::Status | ClientMessage::Snapshot | ClientMessage::AskHeld { .. } => {
-            (SessionId::NONE, CommandNumber::default())
-        }
-        ClientMessage::Transfer(_) => {
-            return Ok(ServerMessage::TransferReply(Err(TransferRefusal::Busy)).encode());
-        }
-        ClientMessage::Members(_) => {
-            let why = "the leader has no room for the request now";
-            let reply = MembersReply::Later(why.to_owned());
-            return Ok(ServerMessage::MembersReply(reply).encode());
-        }
-        ClientMessage::Queries(Queries { token, first, .. }) => {
-            let unanswered = Unanswered {
-                token,
-                first,
-                reason,
-            };
-            return Ok(ServerMessage::Unanswered(unanswered).encode());
-        }
-    };
-    let refused = Refused {
-        session,
-        expected,
-        reason,
-    };
-    Ok(ServerMessage::Refused(refused).encode())
 }

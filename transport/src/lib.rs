@@ -16,6 +16,7 @@ mod address;
 mod arrivals;
 mod authority;
 mod backoff;
+mod busy;
 mod cache;
 mod certificate;
 mod certificates;
@@ -79,6 +80,8 @@ pub use address::Address;
 #[doc(hidden)]
 pub use arrivals::ClientShare;
 pub use authority::Life;
+#[doc(hidden)]
+pub use busy::busy;
 pub use certificate::{Certificate, Fingerprint, Revoked};
 pub use certificates::{AuthorityKey, CertificateSet, certificates_in, make_certificates};
 #[doc(hidden)]
@@ -91,8 +94,6 @@ pub use driver::DetachedEndpoint;
 pub use driver::{DirectNetwork, Woken};
 pub use endpoint::CONNECTION_BYTES_MAX;
 pub use first_packets::{FirstPackets, Flood};
-#[doc(hidden)]
-pub use gateway::busy;
 pub use holder::{ClientIdentity, Holder};
 pub use identity::{Identity, replica_name};
 pub use inbox::{Inbox, InboxShared};

@@ -41,7 +41,7 @@ pub struct Limits {
     pub clients_queue_bytes_max: usize,
     /// The total size of the QUIC windows of all clients, in each direction. Each client gets a share of what is left.
     pub clients_window_bytes_max: usize,
-    /// The total size of incomplete requests from clients. A client that exceeds it is disconnected.
+    /// The total size of incomplete requests from clients. A request that would exceed it is skipped, and refused as busy.
     pub clients_unfinished_bytes_max: usize,
     /// Bytes of control frames from peers waiting for the engine.
     pub inbox_control_bytes_max: usize,

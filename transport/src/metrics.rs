@@ -108,7 +108,7 @@ synod_engine::define_metrics! {
     INBOX_PEER_WAITS: Counter, Times;
     /// Times that reading control frames from a peer paused because the inbox was full.
     INBOX_CONTROL_WAITS: Counter, Times;
-    /// Requests refused as busy because the inbox was full.
+    /// Requests refused as busy because the inbox was full, or too many others had arrived only in part.
     INBOX_REFUSED: Counter, Requests;
     /// Requests for a status that joined an earlier one in the inbox.
     INBOX_STATUS_COALESCED: Counter, Requests;

@@ -1,5 +1,7 @@
 //! Whose session it is, and what one client can do to a replica, over real connections.
 
+use std::time::Duration;
+
 use crate::common::{Cluster, Inbox, QuicNetwork, counter, guard};
 use bytes::Bytes;
 use synod_engine::admission::{Admission, AttachVerdict, OpenVerdict, RequestVerdict};
@@ -10,9 +12,11 @@ use synod_engine::machine::LogMachine;
 use synod_engine::reply::Scratch;
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::sessions::Sessions;
-use synod_engine::wire::client::{ClientMessage, Reason, Request, ServerMessage};
+use synod_engine::wire::client::{
+    ClientMessage, Queries, ReadMode, Reason, Request, ServerMessage,
+};
 use synod_transport::metrics;
-use synod_transport::{Client, RawClient};
+use synod_transport::{Client, Limits, RawClient};
 use tokio::sync::oneshot;
 
 /// The engine's admission and session table behind the gateway, and no log between them.
@@ -137,8 +141,14 @@ impl Lone {
     }
 }
 
-async fn lone(cluster: &Cluster) -> (oneshot::Sender<()>, tokio::task::JoinHandle<Left>) {
-    let (mut network, inbox) = cluster.start(1);
+type Running = (oneshot::Sender<()>, tokio::task::JoinHandle<Left>);
+
+async fn lone(cluster: &Cluster) -> Running {
+    lone_with(cluster, Limits::default()).await
+}
+
+async fn lone_with(cluster: &Cluster, limits: Limits) -> Running {
+    let (mut network, inbox) = cluster.start_with(1, limits).expect("it starts");
     let leader = ServerMessage::Leader {
         ballot: Ballot {
             round: 1,
@@ -246,7 +256,7 @@ async fn a_million_questions_are_a_few_arrivals_and_garbage_ends_the_connection(
     guard("disconnected", async {
         while !flood.is_closed() {
             flood.write(b"\x03\0\0\0\xffno").await;
-            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     })
     .await;
@@ -259,6 +269,77 @@ async fn a_million_questions_are_a_few_arrivals_and_garbage_ends_the_connection(
         "{frames} frames reached the engine"
     );
     assert_eq!(counter(&network, metrics::PROTOCOL_VIOLATIONS), 1);
+}
+
+#[tokio::test]
+async fn a_long_frame_that_finds_no_room_is_refused_as_busy_and_its_connection_goes_on() {
+    const BYTES: u32 = 200_000;
+    let cluster = Cluster::new(1);
+    let limits = Limits {
+        clients_unfinished_bytes_max: 300_000,
+        request_bytes_max: 300_000,
+        ..Limits::default()
+    };
+    let (end, task) = lone_with(&cluster, limits).await;
+    let run = Bytes::from([&BYTES.to_le_bytes()[..], &[7; BYTES as usize]].concat());
+    let request = ClientMessage::Request(Request {
+        session: SessionId(5),
+        first: CommandNumber(6),
+        acknowledged: CommandNumber(1),
+        count: 1,
+        commands: run.clone(),
+    });
+    let queries = ClientMessage::Queries(Queries {
+        mode: ReadMode::Quorum,
+        token: 8,
+        first: CommandNumber(9),
+        count: 1,
+        queries: run,
+    });
+    let (request, queries) = (request.encode(), queries.encode());
+    let (mut slow, mut other) = (raw(&cluster).await, raw(&cluster).await);
+    // The answer to the first frame shows that the beginning of the second, in the same packet, has taken the room.
+    let beginning = [&foreign(SessionId(5), 1)[..], &request[..100]].concat();
+    slow.write(&beginning).await;
+    answer(&mut slow).await;
+
+    let is_busy = |reason| matches!(reason, Reason::Busy { .. });
+    let refusal = ask(&mut other, &request).await;
+    assert!(
+        matches!(&refusal, ServerMessage::Refused(it) if (it.session.0, it.expected.0) == (5, 6) && is_busy(it.reason)),
+        "{refusal:?}"
+    );
+    let refusal = ask(&mut other, &queries).await;
+    assert!(
+        matches!(&refusal, ServerMessage::Unanswered(it) if (it.token, it.first.0) == (8, 9) && is_busy(it.reason)),
+        "{refusal:?}"
+    );
+    // These reach the engine.
+    for (client, bytes) in [(&mut slow, &request[100..]), (&mut other, &request[..])] {
+        let refusal = ask(client, bytes).await;
+        assert!(
+            matches!(&refusal, ServerMessage::Refused(it) if it.reason == Reason::NotAttached),
+            "{refusal:?}"
+        );
+    }
+    drop(end);
+    let (network, _) = task.await.expect("no panic");
+    assert_eq!(counter(&network, metrics::INBOX_REFUSED), 2);
+    assert_eq!(counter(&network, metrics::PROTOCOL_VIOLATIONS), 0);
+}
+
+/// Sends these bytes, which may take several attempts, until there is an answer.
+async fn ask(client: &mut RawClient, bytes: &[u8]) -> ServerMessage {
+    client.write(bytes).await;
+    guard("an answer", async {
+        loop {
+            match tokio::time::timeout(Duration::from_millis(10), answer(client)).await {
+                Ok(message) => return message,
+                Err(_) => client.write(&[]).await,
+            }
+        }
+    })
+    .await
 }
 
 #[tokio::test]

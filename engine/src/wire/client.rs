@@ -14,6 +14,7 @@
 //! ```
 
 mod addresses;
+mod head;
 mod members;
 mod queries;
 mod replies;
@@ -33,6 +34,7 @@ use replies::{put_refused, take_refused, take_replies};
 use status::{put_status, take_status};
 use transfer::{put_outcome, put_transfer, take_outcome, take_transfer};
 
+pub use head::{RUN_HEAD_BYTES, RunHead};
 pub use members::{MembersChange, MembersReply, VoterRequest};
 pub(crate) use queries::{ANSWERS_HEAD_BYTES, put_answers_head};
 pub use queries::{Answers, Queries, ReadMode, Unanswered};

@@ -7,12 +7,14 @@ use synod_engine::ids::ClientId;
 
 use super::streams::{InStream, OutStream};
 use crate::arrivals::{Arrivals, ClientShare};
+use crate::busy::{busy, skipped};
 use crate::counters::Counters;
-use crate::gateway::busy;
+use crate::frame::FrameError;
 use crate::holder::ClientIdentity;
 use crate::limits::Limits;
 use crate::quic::Connection;
 use crate::reader::FrameReadError;
+use crate::return_times::ReturnTimes;
 
 /// Bytes read before the arrivals and the refusals are updated.
 const READ_BYTES: usize = 1024 * 1024;
@@ -69,14 +71,20 @@ impl ClientStream {
         limits: &Limits,
         arrivals: &mut Arrivals,
         counters: &Counters,
+        (times, now): (&mut ReturnTimes, Instant),
     ) -> Result<(), ClientEnd> {
         let mut frames = Vec::new();
         loop {
-            let more = self.input.many(quic, READ_BYTES, &mut frames);
-            let more = more.map_err(|error| match error {
-                FrameReadError::Frame(error) => ClientEnd::Violation(error.to_string()),
-                FrameReadError::Finished | FrameReadError::Stream(_) => ClientEnd::Finished,
-            })?;
+            let (more, skipped_frame) = match self.input.many(quic, READ_BYTES, &mut frames) {
+                Ok(more) => (more, None),
+                Err(FrameReadError::Frame(FrameError::Skipped(frame))) => (true, Some(frame)),
+                Err(FrameReadError::Frame(error)) => {
+                    return Err(ClientEnd::Violation(error.to_string()));
+                }
+                Err(FrameReadError::Finished | FrameReadError::Stream(_)) => {
+                    return Err(ClientEnd::Finished);
+                }
+            };
             if !frames.is_empty() {
                 let bytes: usize = frames.iter().map(Bytes::len).sum();
                 counters
@@ -84,10 +92,13 @@ impl ClientStream {
                     .add(frames.len() as u64, bytes as u64);
                 arrivals.offer_client(&mut self.share, &mut frames);
             }
-            for frame in frames.drain(..) {
+            let retry_us = limits.busy_retry_us;
+            let refusals = frames.drain(..).map(|frame| busy(frame, retry_us));
+            let last = skipped_frame
+                .map(|frame| skipped(frame.head, times.skip(now, frame.bytes).max(retry_us)));
+            for refusal in refusals.chain(last) {
                 counters.inbox_refused.add(1);
-                let refused = busy(frame, limits.busy_retry_us)
-                    .map_err(|error| ClientEnd::Violation(error.to_string()))?;
+                let refused = refusal.map_err(|error| ClientEnd::Violation(error.to_string()))?;
                 if !self.out.push(&refused, &Bytes::new()) {
                     return Err(ClientEnd::Violation("refusals are not read".to_owned()));
                 }

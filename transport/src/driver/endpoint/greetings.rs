@@ -101,7 +101,9 @@ impl Endpoint {
                     return read.map_err(End::Violation);
                 }
                 Stage::Client(client) => {
-                    let read = client.read(quic, &self.limits, &mut self.arrivals, &self.counters);
+                    let (limits, times) =
+                        (&self.limits, (&mut self.clients.return_times, self.now));
+                    let read = client.read(quic, limits, &mut self.arrivals, &self.counters, times);
                     return read.map_err(|end| match end {
                         ClientEnd::Violation(reason) => End::Violation(reason),
                         // If the client closes its stream but not its connection, the connection is useless.
