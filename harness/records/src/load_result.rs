@@ -105,6 +105,14 @@ pub struct LoadResult {
 }
 
 impl LoadResult {
+    /// The first few of its errors, and how many others there are. A thousand clients often end for one reason.
+    pub fn first_errors(&self) -> impl Iterator<Item = String> {
+        const SHOWN: usize = 3;
+        let others = self.errors.len().saturating_sub(SHOWN);
+        let rest = (others > 0).then(|| format!("{others} more of the clients had an error"));
+        self.errors.iter().take(SHOWN).cloned().chain(rest)
+    }
+
     /// How long a window of `seconds` was: of a load that ended early, until then.
     pub fn measured_seconds(&self, seconds: u32) -> f64 {
         match self.incomplete {

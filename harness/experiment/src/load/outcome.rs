@@ -75,7 +75,7 @@ fn problems(plan: &Plan, load: &LoadResult) -> Vec<String> {
         let lost = counted(lost, "acknowledged write");
         problems.push(format!("{lost} could not be read back"));
     }
-    problems.extend(load.errors.iter().cloned());
+    problems.extend(load.first_errors());
     problems.extend(load.history.as_ref().and_then(HistoryResult::problem));
     let seconds = load.measured_seconds(plan.seconds);
     problems.extend(punctuality::problem(load, seconds));

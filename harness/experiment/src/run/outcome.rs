@@ -186,7 +186,7 @@ fn problems(plan: &Plan, measured: &Measured) -> Vec<String> {
                 counted(load.failed, "command")
             ));
         }
-        problems.extend(load.errors.iter().cloned());
+        problems.extend(load.first_errors());
     }
     if plan.subject.system == System::Synod {
         let window_ms = u64::from(plan.seconds) * 1_000;
