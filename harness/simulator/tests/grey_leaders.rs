@@ -56,7 +56,7 @@ fn a_leader_whose_disk_holds_all_others_up_hands_over_once() {
 }
 
 #[test]
-fn a_leader_whose_disk_is_a_little_slower_than_the_others_stays() {
+fn a_leader_whose_disk_costs_a_little_throughput_stays() {
     with_seeds(3, |seed| {
         let mut plan = Plan::calm(3, seed);
         // As by default, the window keeps a follower's disk far from its limit.
@@ -64,10 +64,16 @@ fn a_leader_whose_disk_is_a_little_slower_than_the_others_stays() {
         plan.limits.window_bytes_max = 32 << 10;
         let mut world = flood(World::new(plan));
         let first = leader(&mut world)?;
+        // Its disk takes five sixths of the load.
         for replica in world.replicas() {
-            world.limp(replica, if replica == first { 3_000 } else { 2_000 });
+            world.limp(replica, if replica == first { 5_000 } else { 2_000 });
         }
-        world.run_ms(10_000)?;
+        world.run_ms(4_000)?;
+        for _ in 0..6 {
+            world.run_ms(1_000)?;
+            let behind = world.counter(first, metrics::UNSYNCED_BYTES);
+            assert!(behind >= 128 << 10, "its disk keeps up: {behind} bytes");
+        }
         assert_eq!(total(&world, metrics::DISK_HANDOVERS), 0);
         assert_eq!(world.serving(), Some(first));
         Ok(())
