@@ -35,7 +35,7 @@ impl PendingQueries {
 
     pub fn submit(&mut self, now: Time, queries: Bytes, count: u32) -> CommandNumber {
         if self.runs.is_empty() {
-            self.waiting_since = now;
+            self.wait_from(now);
         }
         self.runs.append(now, queries, count)
     }
@@ -83,8 +83,13 @@ impl PendingQueries {
         answers.first = acknowledged;
         answers.count -= seen;
         self.forget(end);
-        self.waiting_since = now;
+        self.wait_from(now);
         Some(answers)
+    }
+
+    /// The time for an answer begins. A replica owes none during a pause that it has asked for.
+    fn wait_from(&mut self, now: Time) {
+        self.waiting_since = self.paused_until.map_or(now, |until| until.max(now));
     }
 
     /// The target is busy: it refused the queries from `first` on, and gets them again after a pause.
@@ -116,5 +121,28 @@ impl PendingQueries {
     /// Since when nothing has come back, if something is missing.
     pub fn waiting_since(&self) -> Option<Time> {
         (!self.runs.is_empty()).then_some(self.waiting_since)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Slot;
+
+    #[test]
+    fn answers_to_earlier_queries_do_not_turn_a_pause_into_silence() {
+        let mut queries = PendingQueries::new();
+        queries.submit(Time(0), Bytes::from_static(&[0; 8]), 2);
+        queries.on_busy(Time(1), CommandNumber(2), 1_000);
+        let answers = Answers {
+            token: 4,
+            first: CommandNumber(1),
+            applied: Slot(1),
+            through: Slot(1),
+            count: 1,
+            replies: Bytes::from_static(&[0; 4]),
+        };
+        assert!(queries.on_answers(Time(2), answers).is_some());
+        assert_eq!(queries.waiting_since(), Some(Time(1_001)));
     }
 }

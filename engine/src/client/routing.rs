@@ -72,6 +72,7 @@ impl Routing {
         if !news {
             return false;
         }
+        // The first announcement only confirms a guess.
         let is_first = std::mem::replace(&mut self.ballot, ballot) == Ballot::ZERO;
         self.leader = leader.filter(|leader| self.replicas.contains(*leader));
         match self.leader {

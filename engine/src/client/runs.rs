@@ -5,7 +5,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::ids::{CommandNumber, SessionId, Time};
 use crate::queue::Queue;
 use crate::wire::client::{ClientMessage, Queries, ReadMode, Request, check_run};
-use crate::wire::{FRAME_PREFIX_BYTES, Frame};
+use crate::wire::{FRAME_PREFIX_BYTES, Frame, slow_transfer_ns};
 
 /// Maximum bytes of encoded commands per request, if the replicas have their default limit.
 pub const REQUEST_BYTES_MAX: usize = 512 * 1024;
@@ -71,6 +71,12 @@ impl Runs {
 
     pub fn iter(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter()
+    }
+
+    /// How long to wait for an answer: `usual_ns`, unless the oldest run may take longer to arrive. A copy would only queue up behind it.
+    pub fn patience_ns(&self, usual_ns: u64) -> u64 {
+        let bytes = self.iter().next().map_or(0, |run| run.commands.len());
+        usual_ns.max(slow_transfer_ns(bytes))
     }
 
     pub fn append(&mut self, now: Time, commands: Bytes, count: u32) -> CommandNumber {

@@ -4,7 +4,6 @@ use crate::client::event::{Event, SessionError};
 use crate::client::runs::{Runs, skip_items};
 use crate::ids::{CommandNumber, ReplicaId, SessionId, Time};
 use crate::wire::client::{Reason, Refused, Replies};
-use crate::wire::slow_transfer_ns;
 
 use super::{Phase, Session};
 
@@ -80,14 +79,10 @@ impl Session {
         self.waiting_since = self.paused_until.map_or(now, |until| until.max(now));
     }
 
-    /// When the target has been silent for too long. It cannot answer before it has the oldest run, and a copy would only queue up
-    /// behind that.
+    /// When the target has been silent for too long.
     pub(super) fn retry_at(&self) -> Option<Time> {
-        let after = |since: Time, runs: &Runs| {
-            let bytes = runs.iter().next().map_or(0, |run| run.commands.len());
-            let patience_ns = self.config.retry_after_ns.max(slow_transfer_ns(bytes));
-            since.plus(patience_ns * self.retry_factor)
-        };
+        let usual_ns = self.config.retry_after_ns * self.retry_factor;
+        let after = |since: Time, runs: &Runs| since.plus(runs.patience_ns(usual_ns));
         let waiting = match self.phase {
             Phase::Opening { .. } | Phase::Closing { .. } => true,
             Phase::Open(_) => !self.runs.is_empty(),

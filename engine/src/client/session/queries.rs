@@ -82,7 +82,8 @@ impl Session {
     pub(super) fn reader_retry_at(&self) -> Option<Time> {
         let since = self.queries.waiting_since();
         let since = since.filter(|_| self.config.reads.is_for_any_replica());
-        since.map(|since| since.plus(self.config.retry_after_ns))
+        let runs = self.queries.runs();
+        since.map(|since| since.plus(runs.patience_ns(self.config.retry_after_ns)))
     }
 
     pub(super) fn try_other_reader(&mut self, now: Time) {
