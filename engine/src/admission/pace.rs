@@ -4,6 +4,7 @@
 use super::returns::Returns;
 use crate::ids::Time;
 use crate::turns::SESSION_TURN_BYTES;
+use crate::wire::slow_transfer_ns;
 
 /// Minimum retry delay in microseconds: about one turn of a busy leader.
 const RETRY_US_MIN: u32 = 2_000;
@@ -17,6 +18,9 @@ const MEASURE_NS: u64 = 10_000_000;
 const DRAINED_PER_PATH_BYTE: u64 = 2;
 /// The same for the second half of the memory. That soon ends, and then it no longer shows who has waited longer.
 const DRAINED_PER_MEMORY_BYTE: u64 = 32;
+/// A session that returns this much later than it was asked to has not been waiting. Otherwise a client could collect claims in idle
+/// sessions.
+const LATE_NS: u64 = 2_000_000_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Pace {
@@ -53,6 +57,8 @@ pub struct Share {
     bytes: u64,
     /// If it has found the intake full since it last got in, how much had drained by then.
     refused_at: Option<u64>,
+    /// The last time that it was given for its return.
+    returns_at: Time,
 }
 
 impl Pace {
@@ -84,26 +90,39 @@ impl Pace {
 
     /// Whether a session may add `bytes` to an intake with memory for `limit` bytes, in which they may have room. Half of the intake
     /// is first come, first served; the other half is divided equally among the sessions, so that a greedy session is refused
-    /// before a modest one. A refusal says after how many microseconds to try again.
+    /// before one with short requests. A refusal says after how many microseconds to try again.
     pub fn admit(
         &mut self,
         share: &mut Share,
         bytes: usize,
         memory: (bool, usize),
     ) -> Result<(), u32> {
+        if self.now.since(share.returns_at) > LATE_NS + slow_transfer_ns(bytes) {
+            share.refused_at = None;
+        }
         let was_refused = share.refused_at.is_some();
         if self.takes(share, bytes, memory) {
             return Ok(());
         }
-        let us = self.retry_after_us(bytes);
-        if bytes <= SESSION_TURN_BYTES {
-            return Err(us);
+        let mut us = self.retry_after_us(bytes);
+        if bytes > SESSION_TURN_BYTES {
+            let returns = match was_refused {
+                true => &mut self.repeated_returns,
+                false => &mut self.returns,
+            };
+            us = us.max(match share.returns_at.since(self.now) {
+                0 => returns.append(self.now, bytes, self.rate),
+                // It is early and still has its place. With a second one, it would delay everybody.
+                ns => (ns / 1_000) as u32,
+            });
         }
-        let returns = match was_refused {
-            true => &mut self.repeated_returns,
-            false => &mut self.returns,
-        };
-        Err(us.max(returns.append(self.now, bytes, self.rate)))
+        share.returns_at = self.now.plus(u64::from(us) * 1_000);
+        Err(us)
+    }
+
+    /// Those that were sent away don't keep their times under another leadership.
+    pub fn forget_refused(&mut self) {
+        (self.expected, self.returns, self.repeated_returns) = Default::default();
     }
 
     fn takes(&mut self, share: &mut Share, bytes: usize, (has_room, limit): (bool, usize)) -> bool {
@@ -220,8 +239,8 @@ mod tests {
         assert!(pace.retry_after_us(10_000) < 15_000);
     }
 
-    /// The most turns that any of these closed loops waits. In each turn one request is answered, and its client sends the next one at
-    /// once. Clients that were refused return after ten turns.
+    /// The most turns that any of these closed loops waits. In each turn of 10 ms one request is answered, and its client sends the next one at
+    /// once. Clients that were refused return when they were asked to.
     fn longest_wait(clients: usize, bytes: usize, limit: usize, path_limit: Option<usize>) -> u64 {
         let mut pace = Pace {
             path_limit,
@@ -232,20 +251,16 @@ mod tests {
         let (mut answered_at, mut longest) = (vec![0; clients], 0);
         for turn in 1..=2_000 {
             let answered = intake.pop_front();
-            pace.turn(Time(turn * MS), intake.len() * bytes);
+            pace.turn(Time(turn * 10 * MS), intake.len() * bytes);
             answered.inspect(|client: &usize| answered_at[*client] = turn);
             let returning: Vec<usize> = (0..clients).filter(|it| due[*it] <= turn).collect();
             for client in answered.into_iter().chain(returning) {
                 let has_room = (intake.len() + 1) * bytes <= limit;
-                if pace
+                let refusal = pace
                     .admit(&mut shares[client], bytes, (has_room, limit))
-                    .is_ok()
-                {
-                    intake.push_back(client);
-                    due[client] = u64::MAX;
-                } else {
-                    due[client] = turn + 10;
-                }
+                    .err();
+                intake.extend(refusal.is_none().then_some(client));
+                due[client] = refusal.map_or(u64::MAX, |us| turn + u64::from(us.div_ceil(10_000)));
             }
             longest = longest.max(turn - answered_at.iter().min().unwrap());
         }
@@ -282,9 +297,29 @@ mod tests {
         assert_eq!(hints[31], RETRY_US_MAX);
         assert_eq!([hints[63], hints[127]], [1_000_000, 2_000_000]);
         assert_eq!(hints[399], 4_000_000);
-        // Neither a short request waits behind them, nor one that has had its turn.
         assert_eq!(refuse(&mut Share::default(), 100), RETRY_US_MAX);
-        assert_eq!(refuse(&mut shares[0], MIB), RETRY_US_MAX);
+        // Who is early keeps its place.
+        assert!((0..1_000).all(|_| refuse(&mut shares[63], MIB) == 1_000_000));
+        // Who has had its turn does not wait behind the crowd.
+        pace.now = pace.now.plus(500 * MS);
+        let again = pace.admit(&mut shares[0], MIB, (false, 16 * MIB));
+        assert_eq!(again, Err(RETRY_US_MAX));
+        pace.forget_refused();
+        let first = pace.admit(&mut Share::default(), MIB, (false, 16 * MIB));
+        assert_eq!(first, Err(RETRY_US_MAX));
+    }
+
+    #[test]
+    fn a_session_that_stays_away_collects_no_claim() {
+        for (away_ms, is_admitted) in [(1_000, true), (3_000, false)] {
+            let mut pace = running();
+            pace.path_limit = Some(10_000);
+            let mut share = Share::default();
+            assert!(pace.admit(&mut share, 100, (true, 1 << 30)).is_err());
+            pace.turn(pace.now.plus(away_ms * MS), 100_000);
+            let outcome = pace.admit(&mut share, 100, (true, 1 << 30));
+            assert_eq!(outcome.is_ok(), is_admitted, "{away_ms} ms");
+        }
     }
 
     #[test]

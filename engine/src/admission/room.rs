@@ -106,6 +106,7 @@ impl Room {
 
     /// Nothing that was admitted before counts any more.
     pub fn forget_admitted(&mut self) {
+        self.pace.forget_refused();
         self.accounts.clear();
         self.sessions.clear();
     }
