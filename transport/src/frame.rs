@@ -4,7 +4,11 @@ use bytes::{Buf, Bytes, BytesMut};
 use synod_engine::wire::FRAME_PREFIX_BYTES;
 use synod_engine::wire::client::RUN_HEAD_BYTES;
 
+use crate::limits::SHORT_FRAME_BYTES_MAX;
 use crate::total::{Reservation, Total};
+
+/// Long frames leave this fraction of the limit on incomplete ones to short frames.
+const SHORT_FRAMES_SHARE: usize = 8;
 
 /// Extracts the frames of one stream. A frame within a single chunk is a slice of it. One that spans several chunks is
 /// copied once, into a buffer of its exact size.
@@ -104,7 +108,11 @@ impl FrameCutter {
             && length > RUN_HEAD_BYTES
         {
             if self.partial.is_empty() {
-                self.held = unfinished.hold(length, *bytes_max);
+                let spared = match length > SHORT_FRAME_BYTES_MAX {
+                    true => bytes_max / SHORT_FRAMES_SHARE,
+                    false => 0,
+                };
+                self.held = unfinished.hold(length, bytes_max - spared);
             }
             if self.held.is_none() {
                 kept = RUN_HEAD_BYTES;
@@ -251,6 +259,21 @@ mod tests {
         assert_eq!(unfinished.bytes(), 100);
         drop(one);
         assert_eq!(unfinished.bytes(), 0);
+    }
+
+    #[test]
+    fn long_frames_leave_room_for_short_ones() {
+        const LONG: usize = 2 * SHORT_FRAME_BYTES_MAX;
+        let unfinished = Total::default();
+        let begin = |length: usize| {
+            let mut cutter = FrameCutter::new(LONG);
+            cutter.share(unfinished.clone(), 8 * LONG);
+            let beginning = [&(length as u32).to_le_bytes()[..], &[1; 100]].concat();
+            cut_all(&mut cutter, &beginning).ok().map(|_| cutter)
+        };
+        let long: Vec<_> = (0..8).map_while(|_| begin(LONG)).collect();
+        let short: Vec<_> = (0..8).map_while(|_| begin(LONG / 2)).collect();
+        assert_eq!((long.len(), short.len()), (7, 2));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use synod_engine::client::BUSY_NS_MAX;
 
 use crate::backoff::CLIENT_REFUSED_DELAY_MAX;
+use crate::limits::SHORT_FRAME_BYTES_MAX;
 
 /// The time between two clients that return.
 const SPACING: Duration = Duration::from_millis(20);
@@ -32,8 +33,11 @@ impl ReturnTimes {
         )
     }
 
-    /// After how many microseconds a skipped frame of this length should come again.
+    /// After how many microseconds a skipped frame of this length should come again, at the earliest.
     pub fn skip(&mut self, now: Instant, bytes: usize) -> u32 {
+        if bytes <= SHORT_FRAME_BYTES_MAX {
+            return 0;
+        }
         let spacing = Duration::from_nanos(bytes as u64 * SKIPPED_NS_PER_BYTE);
         let wait_max = Duration::from_nanos(BUSY_NS_MAX);
         append(&mut self.last_frame, now, spacing, wait_max).as_micros() as u32
@@ -79,8 +83,8 @@ mod tests {
     #[test]
     fn skipped_frames_return_one_after_the_other_and_delay_no_call() {
         let (mut times, now) = (ReturnTimes::default(), Instant::now());
-        let waits = [1_000_000, 1_000, 1 << 30].map(|bytes| times.skip(now, bytes));
-        assert_eq!(waits, [8_000, 8_008, 4_000_000]);
+        let waits = [1_000_000, 1_000, 100_000, 1 << 30].map(|bytes| times.skip(now, bytes));
+        assert_eq!(waits, [8_000, 0, 8_800, 4_000_000]);
         assert_eq!(wait_in(times.turn_away(now, 8).as_bytes()), Some(SPACING));
     }
 
