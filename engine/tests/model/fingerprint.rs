@@ -164,7 +164,7 @@ impl Cut {
     /// Copies `text` without the parts that make no difference.
     fn copy(&self, text: &str, canonical: &mut String) {
         let mut rest = text;
-        while let Some(at) = rest.find([' ', '(']) {
+        while let Some(at) = rest.bytes().position(|byte| matches!(byte, b' ' | b'(')) {
             let (word, after) = rest.split_at(at + 1);
             self.word(word, "t", canonical);
             rest = after;
@@ -185,29 +185,20 @@ impl Cut {
 
     /// Whether the field that `rest` begins with makes no difference, or only a part of it does.
     fn skips(&self, rest: &str) -> bool {
-        const ALWAYS: [&str; 15] = [
-            "config: ",
-            "counters: ",
-            "election: ",
-            "gap: ",
-            "held: ",
-            "leadership: ",
-            "announced: ",
-            "succession: ",
-            "latency: ",
-            "unacknowledged: ",
-            "unacknowledged_bytes: ",
-            "appended_bytes: ",
-            "due_at_bytes: ",
-            "keeps_up: ",
-            "own: ",
-        ];
-        let any = |names: &[&str]| names.iter().any(|name| rest.starts_with(name));
-        any(&ALWAYS)
-            || !self.rounds && any(&["round_seen: "])
-            || !self.learns && any(&["known: ", "behind_since: "])
-            || self.leader_told_nothing && any(&["by_leader: "])
-            || self.accepting_is_over && any(&["accepting: ", "received: ", "acknowledged: "])
+        let is_in_name = |byte: &u8| byte.is_ascii_lowercase() || *byte == b'_';
+        let (name, after) = rest.split_at(rest.bytes().take_while(is_in_name).count());
+        after.starts_with(": ")
+            && match name {
+                "config" | "counters" | "election" | "gap" | "held" | "leadership" => true,
+                "announced" | "succession" | "latency" | "keeps_up" | "own" => true,
+                "unacknowledged" | "unacknowledged_bytes" => true,
+                "appended_bytes" | "due_at_bytes" => true,
+                "round_seen" => !self.rounds,
+                "known" | "behind_since" => !self.learns,
+                "by_leader" => self.leader_told_nothing,
+                "accepting" | "received" | "acknowledged" => self.accepting_is_over,
+                _ => false,
+            }
     }
 
     /// The replies that will leave when they are durable; those of a ballot that is over never will.
