@@ -4,9 +4,11 @@ use bytes::{Buf, Bytes, BytesMut};
 use synod_engine::wire::FRAME_PREFIX_BYTES;
 use synod_engine::wire::client::RUN_HEAD_BYTES;
 
-use crate::limits::SHORT_FRAME_BYTES_MAX;
 use crate::total::{Reservation, Total};
 
+/// Frames of clients up to this length don't suffer from a crowd of longer ones: they have room of their own while they are incomplete,
+/// and don't wait behind those if they are skipped.
+pub const SHORT_FRAME_BYTES_MAX: usize = 16 * 1024;
 /// Long frames leave this fraction of the limit on incomplete ones to short frames.
 const SHORT_FRAMES_SHARE: usize = 8;
 

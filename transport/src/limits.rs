@@ -20,9 +20,6 @@ const CLIENT_STATE_BYTES: usize = 48 * KIB;
 
 /// The default rate from which fragments are sent. At it, a packet of the largest size leaves every other millisecond.
 pub const FRAGMENTS_FROM_BYTES_PER_S: u64 = 8_000_000;
-/// Frames of clients up to this length don't suffer from a crowd of longer ones: they have room of their own while they are incomplete,
-/// and don't wait behind those if they are skipped.
-pub const SHORT_FRAME_BYTES_MAX: usize = 16 * KIB;
 /// The fragments of a packet leave together, and nearly always arrive together. So few packets are unfinished at a time, and the
 /// oldest one gives way to another.
 pub const UNFINISHED_PACKETS_MAX: usize = 64;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use synod_engine::client::BUSY_NS_MAX;
 
 use crate::backoff::CLIENT_REFUSED_DELAY_MAX;
-use crate::limits::SHORT_FRAME_BYTES_MAX;
+use crate::frame::SHORT_FRAME_BYTES_MAX;
 
 /// The time between two clients that return.
 const SPACING: Duration = Duration::from_millis(20);
