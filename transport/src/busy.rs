@@ -9,6 +9,21 @@ use synod_engine::wire::client::{
     Unanswered,
 };
 
+use crate::frame::SkippedFrame;
+
+/// The answers to the `frames` that found no room, and to one that was skipped after them. That one returns no earlier than the
+/// microseconds that `turn_us` gives for its length. An error stands for a frame that is malformed.
+pub fn refusals(
+    frames: &mut Vec<Bytes>,
+    skipped_frame: Option<SkippedFrame>,
+    retry_us: u32,
+    turn_us: impl FnOnce(usize) -> u32,
+) -> impl Iterator<Item = Result<Bytes, DecodeError>> {
+    let last = skipped_frame.map(|frame| skipped(frame.head, turn_us(frame.bytes).max(retry_us)));
+    let complete = frames.drain(..).map(move |frame| busy(frame, retry_us));
+    complete.chain(last)
+}
+
 /// The answer to a complete frame, without its length prefix. Fails if that is malformed.
 pub fn busy(frame: Bytes, retry_after_us: u32) -> Result<Bytes, DecodeError> {
     let reason = Reason::Busy { retry_after_us };
@@ -33,7 +48,7 @@ pub fn busy(frame: Bytes, retry_after_us: u32) -> Result<Bytes, DecodeError> {
 }
 
 /// The answer to a frame of which only the beginning was kept. Fails if that is no run of commands or queries.
-pub fn skipped(head: Bytes, retry_after_us: u32) -> Result<Bytes, DecodeError> {
+fn skipped(head: Bytes, retry_after_us: u32) -> Result<Bytes, DecodeError> {
     let reason = Reason::Busy { retry_after_us };
     let answer = match RunHead::decode(head)? {
         RunHead::Commands { session, first } => refused(session, first, reason),

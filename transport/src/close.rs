@@ -14,7 +14,7 @@ pub enum CloseCode {
     Violation = 3,
     /// Replaced by a newer connection from the same replica.
     Replaced = 4,
-    /// The client did not read its replies.
+    /// The client did not read its replies, or left a request incomplete.
     SlowClient = 5,
     /// `clients_max` clients are already connected.
     ClientsMax = 6,

@@ -72,7 +72,7 @@ pub struct Counters {
     /// Status requests answered together with an earlier one.
     pub inbox_status_coalesced: Counter,
     pub gateway_accepted: Counter,
-    /// Clients disconnected because they did not read their replies.
+    /// Clients disconnected because they did not read their replies, or left a request incomplete.
     pub gateway_slow_clients: Counter,
     /// Clients refused because `clients_max` were connected.
     pub gateway_over_limit_clients: Counter,

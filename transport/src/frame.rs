@@ -1,5 +1,7 @@
 //! Extracts length-prefixed frames (`length: u32 | content`) from the chunks that QUIC delivers.
 
+use std::time::{Duration, Instant};
+
 use bytes::{Buf, Bytes, BytesMut};
 use synod_engine::wire::FRAME_PREFIX_BYTES;
 use synod_engine::wire::client::RUN_HEAD_BYTES;
@@ -11,6 +13,8 @@ use crate::total::{Reservation, Total};
 pub const SHORT_FRAME_BYTES_MAX: usize = 16 * 1024;
 /// Long frames leave this fraction of the limit on incomplete ones to short frames.
 const SHORT_FRAMES_SHARE: usize = 8;
+/// An incomplete frame makes progress with each so many bytes. A limit on its whole time would let a crowd on a narrow link finish none.
+const PROGRESS_BYTES: usize = 16 * 1024;
 
 /// Extracts the frames of one stream. A frame within a single chunk is a slice of it. One that spans several chunks is
 /// copied once, into a buffer of its exact size.
@@ -23,9 +27,16 @@ pub struct FrameCutter {
     partial: BytesMut,
     /// Limits the total size of incomplete frames, together with other streams.
     shared: Option<(Total, usize)>,
-    held: Option<Reservation>,
+    held: Option<Held>,
     /// What is still to come of a frame that is skipped.
     skip_bytes: usize,
+}
+
+/// The room that an incomplete frame takes from other streams.
+struct Held {
+    _room: Reservation,
+    /// When it was last seen to make progress, and how many times [`PROGRESS_BYTES`] had arrived by then.
+    progress: Option<(Instant, usize)>,
 }
 
 /// Why there is no frame. Unless one was only skipped, the connection must be closed, because the next frame cannot be found.
@@ -37,6 +48,10 @@ pub enum FrameError {
     Empty,
     #[error("a frame of {} bytes was skipped: too many others are incomplete", .0.bytes)]
     Skipped(SkippedFrame),
+    #[error(
+        "less than {PROGRESS_BYTES} bytes of an incomplete request arrived in {0:?}: it has to be sent faster"
+    )]
+    Stalled(Duration),
 }
 
 /// A frame that found no room among the incomplete ones.
@@ -71,6 +86,14 @@ impl FrameCutter {
     /// Sets the maximum length, starting with the next frame.
     pub fn allow(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = frame_bytes_max;
+    }
+
+    /// When the frame that takes shared room last made progress, if there is one. To be asked after each read.
+    pub fn progressed_at(&mut self, now: Instant) -> Option<Instant> {
+        let progress = &mut self.held.as_mut()?.progress;
+        let steps = self.partial.len() / PROGRESS_BYTES;
+        progress.take_if(|(_, before)| *before < steps);
+        Some(progress.get_or_insert((now, steps)).0)
     }
 
     /// The next complete frame without its length prefix, or `None` when `chunk` has been used up.
@@ -114,7 +137,11 @@ impl FrameCutter {
                     true => bytes_max / SHORT_FRAMES_SHARE,
                     false => 0,
                 };
-                self.held = unfinished.hold(length, bytes_max - spared);
+                let room = unfinished.hold(length, bytes_max - spared);
+                self.held = room.map(|room| Held {
+                    _room: room,
+                    progress: None,
+                });
             }
             if self.held.is_none() {
                 kept = RUN_HEAD_BYTES;
@@ -276,6 +303,28 @@ mod tests {
         let long: Vec<_> = (0..8).map_while(|_| begin(LONG)).collect();
         let short: Vec<_> = (0..8).map_while(|_| begin(LONG / 2)).collect();
         assert_eq!((long.len(), short.len()), (7, 2));
+    }
+
+    #[test]
+    fn a_trickle_is_no_progress_and_each_frame_has_its_own_time() {
+        const LENGTH: usize = 3 * PROGRESS_BYTES;
+        let mut cutter = FrameCutter::new(LENGTH);
+        cutter.share(Total::default(), LENGTH);
+        let stream = [&(LENGTH as u32).to_le_bytes()[..], &[1; LENGTH]].concat();
+        let (stream, start) = (stream.repeat(2), Instant::now());
+        let (mut rest, mut second) = (&stream[..], 0);
+        let mut progressed_at = |bytes| {
+            cut_all(&mut cutter, rest.split_off(..bytes).unwrap()).unwrap();
+            second += 1;
+            let at = cutter.progressed_at(start + Duration::from_secs(second));
+            at.map(|at| (at - start).as_secs())
+        };
+        let chunks = [10, 1, 1_000, PROGRESS_BYTES, 1, 2 * PROGRESS_BYTES, 1];
+        assert_eq!(
+            chunks.map(&mut progressed_at),
+            [1, 1, 1, 4, 4, 6, 6].map(Some)
+        );
+        assert_eq!(progressed_at(LENGTH - 1_005), None);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use synod_engine::ids::{ClientId, Owner};
 use synod_engine::wire::DecodeError;
 
 use crate::arrivals::ClientShare;
-use crate::busy::{busy, skipped};
+use crate::busy::refusals;
 use crate::close::CloseCode;
 use crate::counters::Counters;
 use crate::endpoint;
@@ -146,7 +146,7 @@ impl Gateway {
     pub async fn serve(&self, client: ClientConnection, identity: ClientIdentity) {
         let connection = client.connection;
         let owner = identity.name().map(Owner::named);
-        let Some((id, queue)) = self.register(connection.clone(), identity) else {
+        let Some((id, link)) = self.register(connection.clone(), identity) else {
             self.counters.gateway_over_limit_clients.add(1);
             let (now, clients_max) = (Instant::now(), self.clients_max());
             let reason = self.lock().return_times.turn_away(now, clients_max);
@@ -158,12 +158,12 @@ impl Gateway {
         }
         let mut send = client.send;
         tokio::select! {
-            _ = queue.write_to(&mut send, |_| ()) => {}
-            () = self.read(ClientShare::new(id), &queue, client.receive, &connection) => {}
+            _ = link.queue.write_to(&mut send, |_| ()) => {}
+            () = self.read(ClientShare::new(id), &link, client.receive) => {}
             _ = connection.closed() => {}
         }
         self.lock().remove(id);
-        queue.close();
+        link.queue.close();
         // If the client closes its stream but not its connection, the connection is useless.
         CloseCode::Shutdown.close(&connection, "the client's stream ended");
         self.inbox.push_client_gone(id);
@@ -203,23 +203,28 @@ impl Gateway {
     }
 
     fn too_slow(&self, link: &ClientLink, whom: &str, bytes_max: usize) {
-        self.counters.gateway_slow_clients.add(1);
         let reason = format!(
             "more than {bytes_max} bytes of replies wait for {whom}: it has to read faster"
         );
+        self.close_slow(link, &reason);
+    }
+
+    /// Disconnects a client that holds memory for too long.
+    fn close_slow(&self, link: &ClientLink, reason: &str) {
+        self.counters.gateway_slow_clients.add(1);
         self.log.warn(format!(
             "{} at {} is disconnected: {reason}",
             link.identity,
             link.connection.remote_address()
         ));
-        CloseCode::SlowClient.close(&link.connection, &reason);
+        CloseCode::SlowClient.close(&link.connection, reason);
     }
 
     fn register(
         &self,
         connection: Connection,
         identity: ClientIdentity,
-    ) -> Option<(ClientId, Arc<OutQueue>)> {
+    ) -> Option<(ClientId, Arc<ClientLink>)> {
         let mut state = self.lock();
         if state.clients.len() >= self.limits.clients_max {
             return None;
@@ -237,32 +242,28 @@ impl Gateway {
             .client_window_bytes(state.clients.len(), state.granted_bytes);
         endpoint::open_to_client(&connection, granted_bytes);
         state.granted_bytes += granted_bytes;
-        let link = ClientLink {
+        let link = Arc::new(ClientLink {
             identity,
             connection,
-            queue: Arc::clone(&queue),
+            queue,
             granted_bytes,
-        };
-        state.clients.insert(id, Arc::new(link));
-        Some((id, queue))
+        });
+        state.clients.insert(id, Arc::clone(&link));
+        Some((id, link))
     }
 
-    async fn read(
-        &self,
-        mut share: ClientShare,
-        queue: &OutQueue,
-        mut reader: FrameReader,
-        connection: &Connection,
-    ) {
-        let bytes_max = self.limits.clients_unfinished_bytes_max;
-        reader.share(self.unfinished.clone(), bytes_max);
+    async fn read(&self, mut share: ClientShare, link: &ClientLink, mut reader: FrameReader) {
+        reader.share(self.unfinished.clone(), &self.limits);
         let mut frames = Vec::new();
         loop {
             let skipped_frame = match reader.many(&mut frames).await {
                 Ok(()) => None,
                 Err(FrameReadError::Frame(FrameError::Skipped(frame))) => Some(frame),
+                Err(FrameReadError::Frame(error @ FrameError::Stalled(_))) => {
+                    return self.close_slow(link, &error.to_string());
+                }
                 Err(FrameReadError::Frame(error)) => {
-                    return self.violation(connection, &error.to_string());
+                    return self.violation(&link.connection, &error.to_string());
                 }
                 Err(FrameReadError::Finished | FrameReadError::Stream(_)) => return,
             };
@@ -272,14 +273,10 @@ impl Gateway {
                 .add(frames.len() as u64, bytes as u64);
             self.inbox.offer_client(&mut share, &mut frames);
             let retry_us = self.limits.busy_retry_us;
-            let refusals = frames.drain(..).map(|frame| busy(frame, retry_us));
-            let last = skipped_frame.map(|frame| {
-                let turn_us = self.lock().return_times.skip(Instant::now(), frame.bytes);
-                skipped(frame.head, turn_us.max(retry_us))
-            });
-            for refusal in refusals.chain(last) {
-                if let Err(reason) = self.refuse(queue, refusal) {
-                    return self.violation(connection, &reason);
+            let turn_us = |bytes| self.lock().return_times.skip(Instant::now(), bytes);
+            for refusal in refusals(&mut frames, skipped_frame, retry_us, turn_us) {
+                if let Err(reason) = self.refuse(&link.queue, refusal) {
+                    return self.violation(&link.connection, &reason);
                 }
             }
         }

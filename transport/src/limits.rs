@@ -43,6 +43,8 @@ pub struct Limits {
     pub clients_window_bytes_max: usize,
     /// The total size of incomplete requests from clients. A request that would exceed it is skipped, and refused as busy.
     pub clients_unfinished_bytes_max: usize,
+    /// The time in which another 16 KiB of such a request must arrive. A client beyond that is disconnected and counted.
+    pub request_stall_ms_max: u64,
     /// Bytes of control frames from peers waiting for the engine.
     pub inbox_control_bytes_max: usize,
     /// The same for data and bulk frames from peers.
@@ -88,6 +90,7 @@ impl Default for Limits {
             clients_queue_bytes_max: 128 * MIB,
             clients_window_bytes_max: 256 * MIB,
             clients_unfinished_bytes_max: 64 * MIB,
+            request_stall_ms_max: 10_000,
             inbox_control_bytes_max: 4 * MIB,
             inbox_peer_bytes_max: 16 * MIB,
             inbox_client_bytes_max: 16 * MIB,

@@ -90,7 +90,7 @@ synod_engine::define_metrics! {
     GATEWAY_CLIENTS_LIMIT: Gauge, Clients;
     /// Clients that connected.
     GATEWAY_ACCEPTED: Counter, Clients;
-    /// Clients disconnected because they did not read their replies.
+    /// Clients disconnected because they did not read their replies, or left a request incomplete.
     GATEWAY_SLOW_CLIENTS: Counter, Clients;
     /// Clients refused because as many as allowed were connected.
     GATEWAY_OVER_LIMIT_CLIENTS: Counter, Clients;

@@ -1,11 +1,13 @@
 //! Reads complete frames from a QUIC stream, many at a time.
 
 use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
 use quinn::{ReadError, RecvStream};
 
 use crate::frame::{FrameCutter, FrameError};
+use crate::limits::Limits;
 use crate::total::Total;
 
 /// The number of chunks read each time the connection is locked. A chunk comes from at most one packet.
@@ -18,6 +20,8 @@ pub struct FrameReader {
     slots: Vec<Bytes>,
     /// Chunks that were read but not yet divided into frames.
     pending: VecDeque<Bytes>,
+    /// For how long a frame that takes shared room may make no progress.
+    stall_max: Duration,
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -37,6 +41,7 @@ impl FrameReader {
             cutter: FrameCutter::new(frame_bytes_max),
             slots: vec![Bytes::new(); CHUNKS_PER_READ],
             pending: VecDeque::new(),
+            stall_max: Duration::ZERO,
         }
     }
 
@@ -45,9 +50,11 @@ impl FrameReader {
         self.cutter.allow(frame_bytes_max);
     }
 
-    /// Counts incomplete frames towards `unfinished`.
-    pub fn share(&mut self, unfinished: Total, bytes_max: usize) {
+    /// Counts incomplete frames towards `unfinished`, with the limits in bytes and in time that clients have.
+    pub fn share(&mut self, unfinished: Total, limits: &Limits) {
+        let bytes_max = limits.clients_unfinished_bytes_max;
         self.cutter.share(unfinished, bytes_max);
+        self.stall_max = Duration::from_millis(limits.request_stall_ms_max);
     }
 
     /// The first byte of the stream, which is not part of a frame.
@@ -94,7 +101,14 @@ impl FrameReader {
     }
 
     async fn fill(&mut self) -> Result<(), FrameReadError> {
-        let count = self.stream.read_chunks(&mut self.slots).await?;
+        let reading = self.stream.read_chunks(&mut self.slots);
+        let count = match self.cutter.progressed_at(Instant::now()) {
+            None => reading.await?,
+            Some(since) => {
+                let read = tokio::time::timeout_at((since + self.stall_max).into(), reading).await;
+                read.map_err(|_| FrameError::Stalled(self.stall_max))??
+            }
+        };
         let count = count.ok_or(FrameReadError::Finished)?;
         self.pending
             .extend(self.slots[..count].iter_mut().map(std::mem::take));

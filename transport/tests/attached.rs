@@ -328,6 +328,46 @@ async fn a_long_frame_that_finds_no_room_is_refused_as_busy_and_its_connection_g
     assert_eq!(counter(&network, metrics::PROTOCOL_VIOLATIONS), 0);
 }
 
+#[tokio::test]
+async fn a_client_that_leaves_a_request_incomplete_has_to_give_up_its_room() {
+    const BYTES: u32 = 200_000;
+    let cluster = Cluster::new(1);
+    let limits = Limits {
+        clients_unfinished_bytes_max: 300_000,
+        request_stall_ms_max: 1_000,
+        ..Limits::default()
+    };
+    let (end, task) = lone_with(&cluster, limits).await;
+    let request = ClientMessage::Request(Request {
+        session: SessionId(5),
+        first: CommandNumber(1),
+        acknowledged: CommandNumber(0),
+        count: 1,
+        commands: Bytes::from([&BYTES.to_le_bytes()[..], &[7; BYTES as usize]].concat()),
+    });
+    let request = request.encode();
+    let (mut slow, mut other) = (raw(&cluster).await, raw(&cluster).await);
+    // One that has completed its request may be silent for as long as it likes.
+    ask(&mut other, &request).await;
+    slow.write(&request[..100]).await;
+    guard("a trickle does not keep the connection", async {
+        while !slow.is_closed() {
+            slow.write(&[7]).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+    let refusal = ask(&mut other, &request).await;
+    assert!(
+        matches!(&refusal, ServerMessage::Refused(it) if it.reason == Reason::NotAttached),
+        "{refusal:?}"
+    );
+    drop(end);
+    let (network, _) = task.await.expect("no panic");
+    assert_eq!(counter(&network, metrics::GATEWAY_SLOW_CLIENTS), 1);
+    assert_eq!(counter(&network, metrics::PROTOCOL_VIOLATIONS), 0);
+}
+
 /// Sends these bytes, which may take several attempts, until there is an answer.
 async fn ask(client: &mut RawClient, bytes: &[u8]) -> ServerMessage {
     client.write(bytes).await;

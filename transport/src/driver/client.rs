@@ -1,13 +1,13 @@
 //! The stream of a connected client.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_engine::ids::ClientId;
 
 use super::streams::{InStream, OutStream};
 use crate::arrivals::{Arrivals, ClientShare};
-use crate::busy::{busy, skipped};
+use crate::busy::refusals;
 use crate::counters::Counters;
 use crate::frame::FrameError;
 use crate::holder::ClientIdentity;
@@ -64,6 +64,13 @@ impl ClientStream {
         self.out.write(quic);
     }
 
+    /// When a request that the last read has left incomplete must have made progress, and how long it has for that.
+    pub fn limit(&mut self, limits: &Limits, now: Instant) -> Option<(Instant, Duration)> {
+        let since = self.input.progressed_at(now)?;
+        let timeout = Duration::from_millis(limits.request_stall_ms_max);
+        Some((since + timeout, timeout))
+    }
+
     /// Reads everything that has arrived, and refuses requests for which there is no room.
     pub fn read(
         &mut self,
@@ -92,11 +99,8 @@ impl ClientStream {
                     .add(frames.len() as u64, bytes as u64);
                 arrivals.offer_client(&mut self.share, &mut frames);
             }
-            let retry_us = limits.busy_retry_us;
-            let refusals = frames.drain(..).map(|frame| busy(frame, retry_us));
-            let last = skipped_frame
-                .map(|frame| skipped(frame.head, times.skip(now, frame.bytes).max(retry_us)));
-            for refusal in refusals.chain(last) {
+            let turn_us = |bytes| times.skip(now, bytes);
+            for refusal in refusals(&mut frames, skipped_frame, limits.busy_retry_us, turn_us) {
                 counters.inbox_refused.add(1);
                 let refused = refusal.map_err(|error| ClientEnd::Violation(error.to_string()))?;
                 if !self.out.push(&refused, &Bytes::new()) {

@@ -28,7 +28,7 @@ pub struct Connection<S = Stage> {
     pub quic: quic::Connection,
     /// What it is used for.
     pub stage: S,
-    /// When the current stage has to be over, and how long it may take.
+    /// When the current stage has to be over, or a request must have made progress, and how long that may take.
     pub limit: Option<(Instant, Duration)>,
     /// Only if its packets may grow beyond what its path carries.
     pub fragmentation: Option<Box<Fragmentation>>,

@@ -1,5 +1,7 @@
 //! The two ends of a stream: frames that QUIC has not accepted yet, and frames cut from what it delivers.
 
+use std::time::Instant;
+
 use bytes::{Buf, Bytes};
 use quinn_proto::StreamId;
 
@@ -123,6 +125,11 @@ impl InStream {
     /// Counts incomplete frames towards `unfinished`.
     pub fn share(&mut self, unfinished: Total, bytes_max: usize) {
         self.cutter.share(unfinished, bytes_max);
+    }
+
+    /// When the frame that counts towards that last made progress, if there is one.
+    pub fn progressed_at(&mut self, now: Instant) -> Option<Instant> {
+        self.cutter.progressed_at(now)
     }
 
     /// The first byte of the stream, which is not part of a frame, if it has arrived.

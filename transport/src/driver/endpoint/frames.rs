@@ -97,10 +97,15 @@ impl Endpoint {
     }
 
     fn too_slow(&mut self, at: usize, whom: &str, bytes_max: usize) {
-        self.counters.gateway_slow_clients.add(1);
         let reason = format!(
             "more than {bytes_max} bytes of replies wait for {whom}: it has to read faster"
         );
+        self.close_slow(at, reason);
+    }
+
+    /// Disconnects a client that holds memory for too long.
+    pub(super) fn close_slow(&mut self, at: usize, reason: String) {
+        self.counters.gateway_slow_clients.add(1);
         self.close_one(at, End::Closed(CloseCode::SlowClient, reason));
     }
 
