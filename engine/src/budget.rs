@@ -4,9 +4,10 @@
 use crate::config::{Config, READS_WAITING_MAX, SNAPSHOT_PARTS_AHEAD, unsynced_with_promises_max};
 use crate::message::SNAPSHOT_PART_BYTES_MAX;
 use crate::paxos::cache::CACHE_SLOTS_MAX;
-use crate::queries::QUERIES_WAITING_BYTES_MAX;
+use crate::queries::{QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES};
 use crate::sessions::{REPLY_BYTES_MAX, SESSION_REPLY_BYTES_MAX, SESSIONS_MAX};
 use crate::snapshot::READING_MAX;
+use crate::wire::client::LENGTH_BYTES;
 
 /// Bytes of one session in the session table, its index and the maps of admission, excluding replies.
 const SESSION_BYTES: u64 = 400;
@@ -21,6 +22,8 @@ pub fn memory_budget(config: &Config) -> Vec<(&'static str, u64)> {
     // A piece holds whole entries, so it may exceed the step size by one session with all its replies, or by the
     // longest command.
     let piece = limits.snapshot_step_bytes.max(limits.command_bytes_max) + SESSION_REPLY_BYTES_MAX;
+    // The last run may exceed the limit on queries. It costs the most if they are all empty.
+    let run = limits.request_bytes_max + limits.request_bytes_max / LENGTH_BYTES * QUERY_COST_BYTES;
     vec![
         ("intake_bytes_max", limits.intake_bytes_max as u64),
         (
@@ -35,7 +38,7 @@ pub fn memory_budget(config: &Config) -> Vec<(&'static str, u64)> {
         ),
         ("session_table", SESSIONS_MAX as u64 * SESSION_BYTES),
         ("reply_bytes_max", REPLY_BYTES_MAX as u64),
-        ("queries_waiting", QUERIES_WAITING_BYTES_MAX as u64),
+        ("queries_waiting", (QUERIES_WAITING_BYTES_MAX + run) as u64),
         ("fetches_waiting", READS_WAITING_MAX as u64 * fetch),
         (
             "fetches_under_way",

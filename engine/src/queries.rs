@@ -22,7 +22,7 @@ use crate::wire::client::{
 
 pub use open_parts::OpenParts;
 
-/// Cost of all queries that may wait. Beyond that, clients are refused as busy.
+/// Once the queries that wait cost this much, clients are refused as busy. The last run may exceed it.
 pub const QUERIES_WAITING_BYTES_MAX: usize = 16 << 20;
 /// What each query costs in addition to its length, so that the limit also bounds their number.
 pub const QUERY_COST_BYTES: usize = 32;
@@ -111,13 +111,14 @@ struct Run {
 }
 
 impl QueryQueue {
-    /// Takes queries in, or refuses them if too many wait. There is always room for one run.
+    /// Takes queries in, or refuses them if too many wait. Their own length does not count, or a crowd of short runs would take
+    /// all room before there is enough for a long one.
     pub fn push(&mut self, client: ClientId, queries: Queries, wait: Wait) -> Result<(), Bytes> {
-        let bytes = queries.queries.len() + queries.count as usize * QUERY_COST_BYTES;
-        if self.bytes > 0 && self.bytes + bytes > QUERIES_WAITING_BYTES_MAX {
+        if self.bytes >= QUERIES_WAITING_BYTES_MAX {
             let retry_after_us = RETRY_US;
             return Err(self.refuse(&queries, Reason::Busy { retry_after_us }));
         }
+        let bytes = queries.queries.len() + queries.count as usize * QUERY_COST_BYTES;
         self.bytes += bytes;
         let run = Run {
             client,

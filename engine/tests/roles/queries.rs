@@ -248,7 +248,7 @@ fn only_so_many_queries_wait_and_the_others_are_told_to_come_back() {
     let mut lone = Lone::established();
     let run = vec![KvCommand::Get { key: b"" }; 10_000];
     let cost = run.len() * (QUERY_COST_BYTES + 7);
-    let room = QUERIES_WAITING_BYTES_MAX / cost;
+    let room = QUERIES_WAITING_BYTES_MAX.div_ceil(cost);
     let messages = (0..room + 3).map(|_| queries(1, &run)).collect();
     let answers = lone.turn(messages);
     let busy = answers.iter().filter(|answer| {
@@ -256,4 +256,17 @@ fn only_so_many_queries_wait_and_the_others_are_told_to_come_back() {
     });
     assert_eq!(busy.count(), 3);
     assert_eq!(lone.count(metrics::QUERIES_REFUSED), 30_000);
+}
+
+#[test]
+fn a_long_run_of_queries_gets_in_whenever_a_short_one_would() {
+    let mut lone = Lone::established();
+    let key = [7; 1_000];
+    let short = vec![KvCommand::Get { key: &key }; 10];
+    let long = vec![KvCommand::Get { key: &key }; 400];
+    let cost = short.len() * (QUERY_COST_BYTES + 7 + key.len());
+    let crowd = (1..QUERIES_WAITING_BYTES_MAX / cost).map(|_| queries(1, &short));
+    let last = [queries(1, &long), queries(1, &short)];
+    lone.turn(crowd.chain(last).collect());
+    assert_eq!(lone.count(metrics::QUERIES_REFUSED), short.len() as u64);
 }
