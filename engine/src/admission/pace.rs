@@ -32,7 +32,7 @@ pub struct Pace {
     left: u64,
     /// Total bytes that ever left the intake.
     drained: u64,
-    /// Drain rate in bytes per second, while something waited.
+    /// Drain rate in bytes per second, while something waited. Zero until it is known.
     rate: u64,
     measured_at: Time,
     measured_drained: u64,
@@ -81,7 +81,9 @@ impl Pace {
         } else if elapsed >= MEASURE_NS {
             let bytes = u128::from(self.drained - self.measured_drained);
             let rate = bytes * 1_000_000_000 / u128::from(elapsed);
-            self.rate = self.rate / 2 + u64::try_from(rate).unwrap_or(u64::MAX) / 2;
+            let rate = self.rate / 2 + u64::try_from(rate).unwrap_or(u64::MAX) / 2;
+            // A stall must not make the rate unknown, which would call everybody back sooner.
+            self.rate = rate.max(self.rate.min(1));
             self.measured_at = now;
             self.measured_drained = self.drained;
         }
@@ -220,6 +222,23 @@ mod tests {
         assert!(pace.retry_after_us(1) <= RETRY_US_MAX);
         assert_eq!(running().retry_after_us(1), RETRY_US_MIN);
         assert_eq!(Pace::default().retry_after_us(1), RETRY_US_UNKNOWN);
+    }
+
+    #[test]
+    fn clients_are_not_called_back_sooner_because_a_stall_goes_on() {
+        let mut pace = running();
+        let mut before = 0;
+        for ms in 201..2_000 {
+            pace.turn(Time(ms * MS), 800_000);
+            let hint = pace.drained_after_us(&mut 10_000);
+            assert!(hint >= before, "{hint} after {before} at {ms} ms");
+            before = hint;
+        }
+        assert_eq!(before, RETRY_US_MAX);
+        for ms in 0..50 {
+            pace.turn(Time((2_000 + ms) * MS), 800_000 - ms as usize * 1_000);
+        }
+        assert!(pace.drained_after_us(&mut 10_000) < 15_000);
     }
 
     /// Otherwise, the first clients that come after a quiet time would be sent away for half a second.
