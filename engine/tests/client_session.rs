@@ -29,7 +29,10 @@ fn refused(session: SessionId, expected: u64, reason: Reason) -> ServerMessage {
 }
 
 fn open_world() -> World {
-    let mut world = World::new();
+    open(World::new())
+}
+
+fn open(mut world: World) -> World {
     world.lead(1);
     for act in [
         Act::Connect(1),
@@ -265,6 +268,11 @@ fn a_long_request_has_the_time_to_arrive_before_it_is_sent_again() {
     // 480 kB.
     world.act(&Act::Submit(40_000));
     assert_eq!(world.session.deadline(), Some(world.now.plus(960 * MS)));
+    for reads in [ReadMode::Quorum, ReadMode::Follower] {
+        let mut world = open(World::reading(reads));
+        world.act(&Act::Query(40_000));
+        assert_eq!(world.session.deadline(), Some(world.now.plus(960 * MS)));
+    }
 }
 
 #[test]

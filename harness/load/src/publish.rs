@@ -185,3 +185,22 @@ pub fn summary(intervals: &[u64]) -> TimelineSummary {
         acknowledged_max: sorted.last().copied().unwrap_or(0),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_errors_of_many_clients_are_cut_short_and_counted() {
+        let recorder = Recorder::new(0, 1_000_000_000).unwrap();
+        let shown = |errors: u32| {
+            let mut load = result(&recorder, 0, Vec::new());
+            load.errors = (1..=errors).map(|nth| nth.to_string()).collect();
+            load.first_errors().collect::<Vec<_>>()
+        };
+        assert!(shown(0).is_empty());
+        assert_eq!(shown(3), ["1", "2", "3"]);
+        let rest = "997 more of the clients had an error";
+        assert_eq!(shown(1_000), ["1", "2", "3", rest]);
+    }
+}
