@@ -157,7 +157,7 @@ impl<S: Seams> World<S> {
     pub(super) fn slow_disk(&mut self, fault: Fault, replica: ReplicaId) {
         let random = &mut self.faults[fault as usize];
         let lasts = 5_000 * MS + random.below(25_000 * MS);
-        let ns_per_byte = 1_000_000 / random.one_of(&[20, 100, 500]);
+        let ns_per_byte = 1_000_000 / random.one_of(&[4, 20, 100, 500]);
         let now = self.now;
         self.strikes.note(fault);
         self.trace_line(format_args!("{fault} at {replica} for {lasts} ns"));
