@@ -45,7 +45,7 @@ pub struct Counters {
     pub handshake_failures: Counter,
     /// Callers that had to prove their address first.
     pub handshakes_asked_for_proof: Counter,
-    /// Callers that got no answer because too many handshakes were under way.
+    /// Callers that got no answer because too many handshakes were under way, or because they had called again.
     pub handshakes_ignored: Counter,
     /// Handshakes begun with callers.
     pub handshakes_begun: Counter,

@@ -18,6 +18,7 @@ mod authority;
 mod backoff;
 mod busy;
 mod cache;
+mod calls;
 mod certificate;
 mod certificates;
 pub mod client;

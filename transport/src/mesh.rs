@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use crate::TransportConfig;
 use crate::TransportError;
 use crate::backoff::{self, Backoff};
+use crate::calls::{Call, Calls, Origin};
 use crate::certificate::Fingerprint;
 use crate::close::CloseCode;
 use crate::counters::Counters;
@@ -256,10 +257,10 @@ impl Mesh {
     /// Accepts connections, each in its own task. Returns if the socket has failed.
     pub async fn accept(self: Arc<Mesh>) {
         let mut connections = JoinSet::new();
-        let mut in_a_row = 0;
-        while let Some(incoming) = self.endpoint.accept().await {
+        let (mut calls, mut in_a_row) = (Calls::new(), 0);
+        while let Some(call) = self.next_call(&mut calls).await {
             while connections.try_join_next().is_some() {}
-            let begun = self.answer(incoming);
+            let begun = self.answer(call);
             in_a_row += 1;
             // A handshake takes about a millisecond of the thread that also runs the engine, and a refusal about a
             // hundredth of that. Other tasks get a turn after each handshake and after a number of refusals.
@@ -277,14 +278,36 @@ impl Mesh {
             .fail("the UDP socket failed: no peer and no client can be reached any more");
     }
 
+    /// The first of `calls`, after all that have arrived were added. `None` if the socket has failed.
+    async fn next_call(&self, calls: &mut Calls<Incoming>) -> Option<Call<Incoming>> {
+        loop {
+            let incoming = tokio::select! {
+                biased;
+                incoming = self.endpoint.accept() => incoming?,
+                () = std::future::ready(()), if !calls.is_empty() => return calls.remove(0),
+            };
+            let origin = Origin {
+                address: incoming.remote_address(),
+                is_proven: incoming.remote_address_validated(),
+                is_peer: self.limiter.is_peer_address(incoming.remote_address()),
+            };
+            calls.push(incoming, origin);
+        }
+    }
+
     /// Starts a handshake or refuses it.
-    fn answer(&self, incoming: Incoming) -> Option<(Connecting, SocketAddr, HandshakePermit)> {
+    fn answer(&self, call: Call<Incoming>) -> Option<(Connecting, SocketAddr, HandshakePermit)> {
+        let incoming = call.incoming;
         let address = incoming.remote_address();
-        let verdict = self.limiter.decide(HandshakeRequest {
-            address,
-            proven: incoming.remote_address_validated(),
-            gateway_full: self.gateway.is_full(),
-        });
+        let verdict = match incoming.remote_address_validated() {
+            true if call.is_outdated => Verdict::Ignore,
+            false if call.is_outdated => Verdict::Prove,
+            proven => self.limiter.decide(HandshakeRequest {
+                address,
+                proven,
+                gateway_full: self.gateway.is_full(),
+            }),
+        };
         match verdict {
             Verdict::Accept(permit) => {
                 self.counters.handshakes_begun.add(1);

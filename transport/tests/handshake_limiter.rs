@@ -10,7 +10,7 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::wire::Lane;
 use synod_transport::metrics;
-use synod_transport::{Client, Flood, Limits};
+use synod_transport::{Client, FirstPackets, Flood, Limits};
 
 const FLOOD_PER_S: u32 = 3_000;
 /// A thousand places that each stranger holds for five seconds never have room for anybody else at this rate, and have it
@@ -136,4 +136,26 @@ async fn a_handshake_that_does_not_go_on_ends() {
     })
     .await;
     assert_eq!(counter(&one, metrics::HANDSHAKES_ASKED_FOR_PROOF), 0);
+}
+
+/// As if the replica had stood still while its peer kept calling.
+#[tokio::test]
+async fn the_calls_of_a_peer_that_lie_in_the_socket_cost_few_handshakes() {
+    const CALLS: u64 = 20;
+    let cluster = Cluster::new(2);
+    let (two, _inbox) = cluster.start(2);
+    let socket = std::net::UdpSocket::bind(cluster.address(1)).expect("the port of the peer");
+    let mut first = FirstPackets::new(1);
+    // The replica runs in this thread, so it reads none of them before the last one is there.
+    for _ in 0..CALLS {
+        let sent = socket.send_to(&first.write(), cluster.address(2));
+        sent.expect("loopback takes it");
+    }
+    let begun = || counter(&two, metrics::HANDSHAKES_BEGUN);
+    until("all are answered", || {
+        begun() + counter(&two, metrics::HANDSHAKES_ASKED_FOR_PROOF) == CALLS
+    })
+    .await;
+    // A driver may need several turns to read them.
+    assert!(begun() <= 4, "{} handshakes", begun());
 }

@@ -142,6 +142,12 @@ const REGRESSIONS: &[Regression] = &[
         cause: "A new leader had settled what the hole in a log may have held. That was not in the log, so after the next restart the \
                 replica withheld its vote again, which the healed quorum needed (roles/repair.rs: a_settled_question_is_not_asked_again_…).",
     },
+    Regression {
+        seed: 53345,
+        replicas: DEFAULT,
+        cause: "A slow replica had stood still. Its peers called faster than it could begin handshakes, so it only ever answered calls \
+                that had been given up (tests/storms.rs: a_slow_replica_that_stood_still_…).",
+    },
 ];
 
 #[test]

@@ -6,7 +6,7 @@ mod scenario;
 use synod_simulator::swarm::{CallerPlan, Plan};
 use synod_simulator::world::World;
 
-use scenario::{MS, leader};
+use scenario::{MS, add_load, all_equal, leader};
 
 /// The replicas have just begun, on a machine that the clients keep busy as well. So the last clients wait much longer than
 /// an attempt takes by default.
@@ -25,14 +25,36 @@ fn a_few_clients_do_not_give_up_on_a_replica_that_is_very_slow() {
     all_return(12, 200);
 }
 
-fn all_return(clients: usize, handshake_ms: u64) {
-    let mut plan = Plan::calm(3, 1);
+/// Its peers have called all the time, and go on doing so faster than it can answer. Seed 53345 found that.
+#[test]
+fn a_slow_replica_that_stood_still_does_not_work_for_calls_that_were_given_up() {
+    let mut world = World::new(slow(7, 0, 90));
+    let last = world.replicas().last().expect("there are seven");
+    let returned = (|| {
+        world.run_ms(5_000)?;
+        world.pause(last, world.now + 10_000 * MS);
+        // By then, its old connections have ended.
+        world.run_ms(9_000)?;
+        add_load(&mut world, 1, 10, 1);
+        world.run_ms(1_000)?;
+        assert!(!all_equal(&world), "it has missed nothing");
+        world.run_until(3_000, "agreement", all_equal)
+    })();
+    returned.unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+fn slow(replicas: u8, clients: usize, handshake_ms: u64) -> Plan {
+    let mut plan = Plan::calm(replicas, 1);
     plan.datagram_bytes = Some(1_452);
     plan.callers = Some(CallerPlan {
         clients,
         handshake_ns: handshake_ms * MS,
     });
-    let mut world = World::new(plan);
+    plan
+}
+
+fn all_return(clients: usize, handshake_ms: u64) {
+    let mut world = World::new(slow(3, clients, handshake_ms));
     let returned = (|| {
         let called = leader(&mut world)?;
         for replica in world.replicas() {

@@ -24,6 +24,7 @@ use super::links::Links;
 use super::reassembly::Reassembly;
 use super::received::Received;
 use crate::arrivals::Arrivals;
+use crate::calls::Calls;
 use crate::certificate::Fingerprint;
 use crate::close::CloseCode;
 use crate::counters::Counters;
@@ -63,8 +64,8 @@ pub struct Endpoint {
     /// The peers that initiate their connections to this replica.
     diallers: Vec<ReplicaId>,
     limiter: Arc<HandshakeLimiter>,
-    /// Callers waiting for a decision. QUIC limits their number.
-    callers: VecDeque<Incoming>,
+    /// Callers waiting for a decision.
+    callers: Calls<Incoming>,
     /// When there last were none.
     callers_since: Instant,
     /// Those that have proved their address and found no place.
@@ -158,7 +159,7 @@ impl Endpoint {
                 config.limits.clone(),
                 diallers.into_iter(),
             )),
-            callers: VecDeque::new(),
+            callers: Calls::new(),
             callers_since: now,
             waiting: CallerQueue::default(),
             was_turn_of_peer: false,
@@ -331,7 +332,7 @@ impl Endpoint {
     pub fn close(&mut self, reason: &str) {
         self.is_closing = true;
         self.connections.quic.set_server_config(None);
-        for incoming in self.callers.drain(..).chain(self.waiting.drain()) {
+        for incoming in self.callers.drain().chain(self.waiting.drain()) {
             self.connections.quic.ignore(incoming);
         }
         for at in self.all(|_| true) {
@@ -466,7 +467,7 @@ impl Endpoint {
 /// Callers that were not decided about would be remembered by QUIC with a warning.
 impl Drop for Endpoint {
     fn drop(&mut self) {
-        for incoming in self.callers.drain(..).chain(self.waiting.drain()) {
+        for incoming in self.callers.drain().chain(self.waiting.drain()) {
             self.connections.quic.ignore(incoming);
         }
     }

@@ -274,7 +274,22 @@ fn a_peer_that_calls_overtakes_all_others() {
 fn a_peer_that_keeps_calling_takes_turns_with_the_others() {
     let mut world = World::new(2, 9);
     world.call_from_strangers(1, 2);
-    world.call_in_vain(1, 0, 4);
-    let turns = [(); 4].map(|()| world.answers_stranger(1));
+    let turns = [1, 2, 3, 4].map(|calls| {
+        world.call_in_vain(1, 0, calls);
+        world.answers_stranger(1)
+    });
     assert_eq!(turns, [false, true, false, true]);
+}
+
+#[test]
+fn the_calls_that_a_peer_has_piled_up_cost_one_handshake() {
+    let mut world = World::new(2, 10);
+    world.call_in_vain(1, 0, 100);
+    while world.next_caller(1).is_some() {
+        world.answers_stranger(1);
+    }
+    assert_eq!(world.sum(|counters| counters.handshakes_begun.get()), 1);
+    // Somebody else may have sent the last one, so the others get their chance.
+    let asked = world.sum(|counters| counters.handshakes_asked_for_proof.get());
+    assert_eq!(asked, 99);
 }

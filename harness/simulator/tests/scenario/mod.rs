@@ -12,6 +12,12 @@ pub const MS: u64 = 1_000_000;
 /// A quiet cluster whose clients each want so many commands done.
 pub fn loaded(plan: Plan, clients: usize, commands: u64, window: u32) -> World {
     let mut world = World::new(plan);
+    add_load(&mut world, clients, commands, window);
+    world
+}
+
+/// Adds the clients of [`loaded`] to a cluster that has none.
+pub fn add_load(world: &mut World, clients: usize, commands: u64, window: u32) {
     for index in 0..clients {
         world.add_client(ClientPlan {
             window,
@@ -23,7 +29,6 @@ pub fn loaded(plan: Plan, clients: usize, commands: u64, window: u32) -> World {
         });
         world.clients[index].left = commands;
     }
-    world
 }
 
 pub fn all_done(world: &World) -> bool {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quinn_proto::{ConnectionHandle, Incoming};
-use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
+use synod_engine::ids::ReplicaId;
 
 use super::Endpoint;
 use crate::backoff;
+use crate::calls::{OVERTAKING_MAX, Origin};
 use crate::driver::connections::Stage;
 use crate::driver::end::End;
 use crate::driver::fragmentation::Fragmentation;
@@ -25,10 +26,6 @@ use crate::version::Role;
 const REFUSALS_IN_A_TURN: usize = 16;
 /// How long callers may hear nothing, well within the time after which they give up.
 const SILENCE_MAX: Duration = Duration::from_millis(HANDSHAKE_MS / 10);
-
-/// Callers from the addresses of peers that overtake others. These addresses may be forged, so the others have their turn as
-/// well.
-const OVERTAKING_MAX: usize = REPLICAS_MAX as usize;
 const _: () = assert!(OVERTAKING_MAX < REFUSALS_IN_A_TURN);
 
 impl Endpoint {
@@ -37,14 +34,12 @@ impl Endpoint {
         if self.callers.is_empty() {
             self.callers_since = self.now;
         }
-        let peers = match self.is_peer(&incoming) {
-            true => self.peers_ahead(),
-            false => OVERTAKING_MAX,
+        let origin = Origin {
+            address: incoming.remote_address(),
+            is_proven: incoming.remote_address_validated(),
+            is_peer: self.is_peer(&incoming),
         };
-        match peers < OVERTAKING_MAX {
-            true => self.callers.insert(peers, incoming),
-            false => self.callers.push_back(incoming),
-        }
+        self.callers.push_peers_first(incoming, origin);
     }
 
     fn is_peer(&self, caller: &Incoming) -> bool {
@@ -60,12 +55,6 @@ impl Endpoint {
         self.callers.len() >= REFUSALS_IN_A_TURN || self.now >= self.callers_since + SILENCE_MAX
     }
 
-    /// The number of peers that wait before all other callers.
-    fn peers_ahead(&self) -> usize {
-        let callers = self.callers.iter();
-        callers.take_while(|each| self.is_peer(each)).count()
-    }
-
     /// Decides about callers, as many as a turn may have. Whatever else there is to send should have left before, as it would
     /// wait for a handshake.
     pub fn answer_callers(&mut self) {
@@ -74,16 +63,22 @@ impl Endpoint {
         }
         // A peer that hears no answer keeps calling, so the others have every second turn.
         let first = match std::mem::take(&mut self.was_turn_of_peer) {
-            true => self.peers_ahead(),
+            true => self.callers.peers_ahead(),
             false => 0,
         };
         for _ in 0..REFUSALS_IN_A_TURN {
-            let Some(incoming) = self.callers.remove(first) else {
+            let Some(call) = self.callers.remove(first) else {
                 break;
             };
+            let incoming = call.incoming;
             let is_held = self.churn.holds_until(self.now).is_some()
                 || self.waiting.is_flooded(self.now) && self.is_of_offender(&incoming);
             let verdict = match incoming.remote_address_validated() {
+                true if call.is_outdated => {
+                    self.ignore(incoming);
+                    continue;
+                }
+                false if call.is_outdated => Verdict::Prove,
                 _ if self.is_peer(&incoming) => self.decide(&incoming),
                 true if is_held || !self.waiting.is_empty() => Verdict::Ignore,
                 false if is_held => Verdict::Prove,
@@ -102,8 +97,7 @@ impl Endpoint {
     /// Begins the handshake of the next caller that waits and finds a place.
     fn answer_waiting(&mut self) {
         while let Some(late) = self.waiting.next_late(self.now) {
-            self.counters.handshakes_ignored.add(1);
-            self.connections.quic.ignore(late);
+            self.ignore(late);
         }
         if self.churn.holds_until(self.now).is_some() {
             // Not all of them have been asked whether they find a place.
@@ -181,12 +175,15 @@ impl Endpoint {
             true => self.waiting.add(self.now, incoming),
             false => Some(incoming),
         };
-        if let Some(incoming) = turned_away {
-            self.counters.handshakes_ignored.add(1);
-            self.connections.quic.ignore(incoming);
-        } else {
-            self.counters.handshakes_waited.add(1);
+        match turned_away {
+            Some(incoming) => self.ignore(incoming),
+            None => self.counters.handshakes_waited.add(1),
         }
+    }
+
+    fn ignore(&mut self, incoming: Incoming) {
+        self.counters.handshakes_ignored.add(1);
+        self.connections.quic.ignore(incoming);
     }
 
     fn accept(&mut self, incoming: Incoming, permit: HandshakePermit) {

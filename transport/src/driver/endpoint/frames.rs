@@ -193,8 +193,7 @@ impl Endpoint {
     /// The address of the caller that is answered next.
     #[cfg(test)]
     pub fn next_caller(&self) -> Option<std::net::SocketAddr> {
-        let caller = self.callers.front();
-        caller.map(quinn_proto::Incoming::remote_address)
+        self.callers.first_address()
     }
 
     /// Reports QUIC's statistics for the connected links, and the number of clients.

@@ -365,11 +365,8 @@ impl World {
 
     /// Calls that the peer never completes, as if it heard no answer.
     pub fn call_in_vain(&mut self, at: usize, peer: usize, packets: u32) {
-        self.call(
-            at,
-            FirstPackets::new(2),
-            (0..packets).map(|_| address(peer)),
-        );
+        let first = FirstPackets::new(1 + packets);
+        self.call(at, first, (0..packets).map(|_| address(peer)));
     }
 
     /// Ends a turn, and returns whether a stranger was answered.
