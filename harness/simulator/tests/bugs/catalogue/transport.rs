@@ -9,6 +9,7 @@ const CONNECTIONS: &str = "transport/src/driver/connections.rs";
 const DIALLER: &str = "transport/src/driver/dialler.rs";
 const ENDPOINT: &str = "transport/src/driver/endpoint.rs";
 const CALLERS: &str = "transport/src/driver/endpoint/callers.rs";
+const CALLS: &str = "transport/src/calls.rs";
 const FRAMES: &str = "transport/src/driver/endpoint/frames.rs";
 const GREETINGS: &str = "transport/src/driver/endpoint/greetings.rs";
 const STREAMS: &str = "transport/src/driver/streams.rs";
@@ -299,6 +300,15 @@ pub const BUGS: &[Bug] = &[
             "a_peer_that_keeps_calling_takes_turns_with_the_others",
         ),
         &[edit(CALLERS, "self.was_turn_of_peer = «true»", "false")],
+    ),
+    Bug::tested(
+        "every call of a peer gets a handshake",
+        "a replica that has fallen behind only ever answers calls that were given up",
+        (
+            "synod-simulator",
+            "a_slow_replica_that_stood_still_does_not_work_for_calls_that_were_given_up",
+        ),
+        &[edit(CALLS, "before.is_outdated = «true»", "false")],
     ),
     Bug::tested(
         "a client gets the messages of another",
