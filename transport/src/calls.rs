@@ -1,8 +1,8 @@
 //! The first packets of connections about which nothing has been decided yet.
 //!
 //! A peer calls several times a second until it is answered, and gives each call up after a second. A replica that has fallen behind
-//! could therefore spend all its handshakes on calls that were given up, and never catch up. So only the latest call of a peer is worth
-//! a handshake.
+//! could therefore spend all its handshakes on calls that were given up, and never catch up. So of a peer's calls, only the one that
+//! arrived last is worth a handshake.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ pub struct Call<I> {
     /// What QUIC knows it by.
     pub incoming: I,
     /// The same peer has called again since. That call may be forged, so this one should be asked to prove its address, which is cheap.
-    /// If it has done so already, so has the later one, and it needs no answer.
+    /// A proven call is outdated only by another proven one, and can be ignored.
     pub is_outdated: bool,
     origin: Origin,
 }
@@ -52,17 +52,22 @@ impl<I> Calls<I> {
     }
 
     fn insert(&mut self, place: usize, incoming: I, origin: Origin) {
-        let is_before = |call: &&mut Call<I>| call.origin == origin && !call.is_outdated;
-        if origin.is_peer
-            && let Some(before) = self.0.iter_mut().rfind(is_before)
-        {
-            before.is_outdated = true;
-        }
-        let call = Call {
+        let mut call = Call {
             incoming,
             is_outdated: false,
             origin,
         };
+        let is_before = |other: &Call<I>| other.origin == origin && !other.is_outdated;
+        if origin.is_peer
+            && let Some(at) = self.0.iter().position(is_before)
+        {
+            let before = &mut self.0[at];
+            before.is_outdated = true;
+            // The peer keeps its place, or in a long queue each of its calls would be outdated before its turn.
+            if at < place {
+                std::mem::swap(before, &mut call);
+            }
+        }
         self.0.insert(place, call);
     }
 
@@ -124,16 +129,27 @@ mod tests {
         for (nth, (port, is_proven)) in ports.into_iter().zip(proofs).enumerate() {
             calls.push(nth, origin(port, is_proven));
         }
-        assert_eq!(current(calls), [2, 3, 4, 5, 7]);
+        assert_eq!(current(calls), [5, 7, 2, 3, 4]);
+    }
+
+    #[test]
+    fn a_peer_that_calls_again_keeps_its_place_in_a_crowd() {
+        let mut calls = Calls::new();
+        for nth in 0..3 {
+            calls.push(100 + nth, origin(20, true));
+            calls.push(nth, origin(1, true));
+        }
+        assert_eq!(current(calls), [100, 2, 101, 102]);
     }
 
     #[test]
     fn the_later_call_counts_even_if_it_overtakes_the_earlier_one() {
         let mut calls = Calls::new();
         calls.push_peers_first(100, origin(20, false));
-        for nth in 0..=OVERTAKING_MAX {
-            calls.push_peers_first(nth, origin(1, true));
+        for nth in 0..OVERTAKING_MAX {
+            calls.push_peers_first(nth, origin(2, true));
         }
+        calls.push_peers_first(49, origin(1, true));
         assert_eq!(calls.peers_ahead(), OVERTAKING_MAX);
         calls.remove(0);
         calls.push_peers_first(50, origin(1, true));
