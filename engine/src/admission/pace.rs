@@ -14,6 +14,8 @@ const RETRY_US_MAX: u32 = 500_000;
 const RETRY_US_UNKNOWN: u32 = 20_000;
 /// Minimum time over which the rate is measured.
 const MEASURE_NS: u64 = 10_000_000;
+/// The rate while nothing has drained for a long time. It says nothing about the time after that.
+const STALLED_RATE: u64 = 1;
 /// While a session is kept out, it may exceed the limit of the path by one byte for so many that leave the intake.
 const DRAINED_PER_PATH_BYTE: u64 = 2;
 /// The same for the second half of the memory. That soon ends, and then it no longer shows who has waited longer.
@@ -78,12 +80,15 @@ impl Pace {
             // What has come since then was taken in at once, so that its rate is that of the load.
             self.measured_at = now;
             self.measured_drained = self.drained;
+            if self.rate == STALLED_RATE {
+                self.rate = 0;
+            }
         } else if elapsed >= MEASURE_NS {
             let bytes = u128::from(self.drained - self.measured_drained);
             let rate = bytes * 1_000_000_000 / u128::from(elapsed);
             let rate = self.rate / 2 + u64::try_from(rate).unwrap_or(u64::MAX) / 2;
             // A stall must not make the rate unknown, which would call everybody back sooner.
-            self.rate = rate.max(self.rate.min(1));
+            self.rate = rate.max(self.rate.min(STALLED_RATE));
             self.measured_at = now;
             self.measured_drained = self.drained;
         }
@@ -180,7 +185,7 @@ impl Pace {
         let us = u32::try_from(us).unwrap_or(RETRY_US_MAX);
         if us > RETRY_US_MAX {
             // Delays are capped, so the backlog must be capped as well: clients never wait longer than this.
-            *expected = self.rate / (1_000_000 / u64::from(RETRY_US_MAX));
+            *expected = self.rate.div_ceil(1_000_000 / u64::from(RETRY_US_MAX));
         }
         us.clamp(RETRY_US_MIN, RETRY_US_MAX)
     }
@@ -235,6 +240,11 @@ mod tests {
             before = hint;
         }
         assert_eq!(before, RETRY_US_MAX);
+        let mut emptied = pace.clone();
+        for ns in 0..2 {
+            emptied.turn(Time(1_999 * MS + ns), 0);
+        }
+        assert_eq!(emptied.drained_after_us(&mut 10_000), RETRY_US_UNKNOWN);
         for ms in 0..50 {
             pace.turn(Time((2_000 + ms) * MS), 800_000 - ms as usize * 1_000);
         }
