@@ -11,8 +11,8 @@ use synod_engine::wire::client::{
 
 use crate::frame::SkippedFrame;
 
-/// The answers to the `frames` that found no room, and to one that was skipped after them. That one returns no earlier than the
-/// microseconds that `turn_us` gives for its length. An error stands for a frame that is malformed.
+/// The answers to the `frames` that found no room, and to one that was skipped after them. `turn_us` says, from its length, after
+/// how many microseconds the skipped one may be sent again. An error stands for a frame that is malformed.
 pub fn refusals(
     frames: &mut Vec<Bytes>,
     skipped_frame: Option<SkippedFrame>,

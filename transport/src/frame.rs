@@ -15,6 +15,8 @@ pub const SHORT_FRAME_BYTES_MAX: usize = 16 * 1024;
 const SHORT_FRAMES_SHARE: usize = 8;
 /// An incomplete frame makes progress with each so many bytes. A limit on its whole time would let a crowd on a narrow link finish none.
 const PROGRESS_BYTES: usize = 16 * 1024;
+/// If the end of the time for that is noticed later than this fraction of it, the reader itself has stood still.
+const LATE_SHARE: u32 = 8;
 
 /// Extracts the frames of one stream. A frame within a single chunk is a slice of it. One that spans several chunks is
 /// copied once, into a buffer of its exact size.
@@ -35,8 +37,8 @@ pub struct FrameCutter {
 /// The room that an incomplete frame takes from other streams.
 struct Held {
     _room: Reservation,
-    /// When it was last seen to make progress, and how many times [`PROGRESS_BYTES`] had arrived by then.
-    progress: Option<(Instant, usize)>,
+    /// When it must have made progress, and how many times [`PROGRESS_BYTES`] had arrived when that was set.
+    due: Option<(Instant, usize)>,
 }
 
 /// Why there is no frame. Unless one was only skipped, the connection must be closed, because the next frame cannot be found.
@@ -88,12 +90,23 @@ impl FrameCutter {
         self.frame_bytes_max = frame_bytes_max;
     }
 
-    /// When the frame that takes shared room last made progress, if there is one. To be asked after each read.
-    pub fn progressed_at(&mut self, now: Instant) -> Option<Instant> {
-        let progress = &mut self.held.as_mut()?.progress;
+    /// When the frame that takes shared room must have made progress, if there is one. To be asked whenever all that has arrived was
+    /// read, and then again at that time.
+    pub fn due(
+        &mut self,
+        now: Instant,
+        stall_max: Duration,
+    ) -> Result<Option<Instant>, FrameError> {
+        let Some(Held { due, .. }) = &mut self.held else {
+            return Ok(None);
+        };
         let steps = self.partial.len() / PROGRESS_BYTES;
-        progress.take_if(|(_, before)| *before < steps);
-        Some(progress.get_or_insert((now, steps)).0)
+        due.take_if(|(at, before)| *before < steps || now > *at + stall_max / LATE_SHARE);
+        let (at, _) = *due.get_or_insert((now + stall_max, steps));
+        match now < at {
+            true => Ok(Some(at)),
+            false => Err(FrameError::Stalled(stall_max)),
+        }
     }
 
     /// The next complete frame without its length prefix, or `None` when `chunk` has been used up.
@@ -140,7 +153,7 @@ impl FrameCutter {
                 let room = unfinished.hold(length, bytes_max - spared);
                 self.held = room.map(|room| Held {
                     _room: room,
-                    progress: None,
+                    due: None,
                 });
             }
             if self.held.is_none() {
@@ -305,26 +318,40 @@ mod tests {
         assert_eq!((long.len(), short.len()), (7, 2));
     }
 
-    #[test]
-    fn a_trickle_is_no_progress_and_each_frame_has_its_own_time() {
-        const LENGTH: usize = 3 * PROGRESS_BYTES;
+    /// Two frames arrive in chunks, each at its second. Returns after each one when more is due, or that it was too late.
+    fn dues<const N: usize>(chunks: [(u64, usize); N]) -> [Result<Option<u64>, FrameError>; N] {
+        const LENGTH: usize = 3 * PROGRESS_BYTES - FRAME_PREFIX_BYTES;
         let mut cutter = FrameCutter::new(LENGTH);
         cutter.share(Total::default(), LENGTH);
         let stream = [&(LENGTH as u32).to_le_bytes()[..], &[1; LENGTH]].concat();
         let (stream, start) = (stream.repeat(2), Instant::now());
-        let (mut rest, mut second) = (&stream[..], 0);
-        let mut progressed_at = |bytes| {
+        let mut rest = &stream[..];
+        chunks.map(|(second, bytes)| {
             cut_all(&mut cutter, rest.split_off(..bytes).unwrap()).unwrap();
-            second += 1;
-            let at = cutter.progressed_at(start + Duration::from_secs(second));
-            at.map(|at| (at - start).as_secs())
-        };
-        let chunks = [10, 1, 1_000, PROGRESS_BYTES, 1, 2 * PROGRESS_BYTES, 1];
-        assert_eq!(
-            chunks.map(&mut progressed_at),
-            [1, 1, 1, 4, 4, 6, 6].map(Some)
-        );
-        assert_eq!(progressed_at(LENGTH - 1_005), None);
+            let due = cutter.due(start + Duration::from_secs(second), STALL_MAX)?;
+            Ok(due.map(|at| (at - start).as_secs()))
+        })
+    }
+
+    const STALL_MAX: Duration = Duration::from_secs(10);
+
+    #[test]
+    fn a_trickle_is_no_progress() {
+        let stalled = Err(FrameError::Stalled(STALL_MAX));
+        let found = dues([(0, 10), (9, 1_000), (10, 1)]);
+        assert_eq!(found, [Ok(Some(10)), Ok(Some(10)), stalled]);
+    }
+
+    #[test]
+    fn progress_and_the_next_frame_get_more_time() {
+        const STEP: usize = PROGRESS_BYTES;
+        let found = dues([(0, 10), (10, STEP), (12, 2 * STEP), (13, 3 * STEP - 10)]);
+        assert_eq!(found, [Some(10), Some(20), Some(22), None].map(Ok));
+    }
+
+    #[test]
+    fn a_reader_that_stood_still_does_not_blame_the_sender() {
+        assert_eq!(dues([(0, 10), (12, 0)]), [Some(10), Some(22)].map(Ok));
     }
 
     #[test]

@@ -100,14 +100,16 @@ impl FrameReader {
         Ok(None)
     }
 
+    /// Waits for more chunks, or until an incomplete frame is due to have made progress.
     async fn fill(&mut self) -> Result<(), FrameReadError> {
+        let due = self.cutter.due(Instant::now(), self.stall_max)?;
         let reading = self.stream.read_chunks(&mut self.slots);
-        let count = match self.cutter.progressed_at(Instant::now()) {
+        let count = match due {
             None => reading.await?,
-            Some(since) => {
-                let read = tokio::time::timeout_at((since + self.stall_max).into(), reading).await;
-                read.map_err(|_| FrameError::Stalled(self.stall_max))??
-            }
+            Some(due) => match tokio::time::timeout_at(due.into(), reading).await {
+                Ok(count) => count?,
+                Err(_) => return Ok(()),
+            },
         };
         let count = count.ok_or(FrameReadError::Finished)?;
         self.pending

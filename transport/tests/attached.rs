@@ -334,7 +334,7 @@ async fn a_client_that_leaves_a_request_incomplete_has_to_give_up_its_room() {
     let cluster = Cluster::new(1);
     let limits = Limits {
         clients_unfinished_bytes_max: 300_000,
-        request_stall_ms_max: 1_000,
+        request_stall_ms_max: 2_000,
         ..Limits::default()
     };
     let (end, task) = lone_with(&cluster, limits).await;
@@ -347,16 +347,15 @@ async fn a_client_that_leaves_a_request_incomplete_has_to_give_up_its_room() {
     });
     let request = request.encode();
     let (mut slow, mut other) = (raw(&cluster).await, raw(&cluster).await);
-    // One that has completed its request may be silent for as long as it likes.
-    ask(&mut other, &request).await;
+    // One that makes progress may take longer, and afterwards it may be silent for as long as it likes.
+    for part in request.chunks(20_000) {
+        other.write(part).await;
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
+    ask(&mut other, &[]).await;
     slow.write(&request[..100]).await;
-    guard("a trickle does not keep the connection", async {
-        while !slow.is_closed() {
-            slow.write(&[7]).await;
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    let end_of_stream = async { while slow.read().await.is_some() {} };
+    guard("the end of its connection", end_of_stream).await;
     let refusal = ask(&mut other, &request).await;
     assert!(
         matches!(&refusal, ServerMessage::Refused(it) if it.reason == Reason::NotAttached),

@@ -38,6 +38,8 @@ pub enum ClientEnd {
     Finished,
     /// It broke the protocol.
     Violation(String),
+    /// It left a request incomplete for too long.
+    Stalled(String),
 }
 
 impl ClientStream {
@@ -64,14 +66,8 @@ impl ClientStream {
         self.out.write(quic);
     }
 
-    /// When a request that the last read has left incomplete must have made progress, and how long it has for that.
-    pub fn limit(&mut self, limits: &Limits, now: Instant) -> Option<(Instant, Duration)> {
-        let since = self.input.progressed_at(now)?;
-        let timeout = Duration::from_millis(limits.request_stall_ms_max);
-        Some((since + timeout, timeout))
-    }
-
-    /// Reads everything that has arrived, and refuses requests for which there is no room.
+    /// Reads everything that has arrived, and refuses requests for which there is no room. If one remains incomplete, this returns
+    /// when it must have made progress, and how long it has for that.
     pub fn read(
         &mut self,
         quic: &mut Connection,
@@ -79,7 +75,7 @@ impl ClientStream {
         arrivals: &mut Arrivals,
         counters: &Counters,
         (times, now): (&mut ReturnTimes, Instant),
-    ) -> Result<(), ClientEnd> {
+    ) -> Result<Option<(Instant, Duration)>, ClientEnd> {
         let mut frames = Vec::new();
         loop {
             let (more, skipped_frame) = match self.input.many(quic, READ_BYTES, &mut frames) {
@@ -108,7 +104,11 @@ impl ClientStream {
                 }
             }
             if !more {
-                return Ok(());
+                let stall_max = Duration::from_millis(limits.request_stall_ms_max);
+                return match self.input.due(now, stall_max) {
+                    Ok(due) => Ok(due.map(|due| (due, stall_max))),
+                    Err(error) => Err(ClientEnd::Stalled(error.to_string())),
+                };
             }
         }
     }

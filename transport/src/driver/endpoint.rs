@@ -29,7 +29,6 @@ use crate::certificate::Fingerprint;
 use crate::close::CloseCode;
 use crate::counters::Counters;
 use crate::endpoint;
-use crate::frame::FrameError;
 use crate::handshake::{HandshakeError, Local};
 use crate::handshake_limiter::HandshakeLimiter;
 use crate::identity::{Identity, replica_name};
@@ -395,18 +394,14 @@ impl Endpoint {
     fn expire(&mut self, at: usize) {
         let connection = self.connections.get_mut(at).expect("its deadline passed");
         connection.quic.expire(self.now);
-        let (limit, is_client) = (
-            connection.limit,
-            matches!(connection.stage, Stage::Client(_)),
-        );
+        // What has arrived from a client is read before it is judged.
+        let is_client = matches!(connection.stage, Stage::Client(_));
+        let limit = connection.limit.filter(|_| !is_client);
         self.connections.note_event(at);
         if let Some((until, timeout)) = limit
             && until <= self.now
         {
-            match is_client {
-                true => self.close_slow(at, FrameError::Stalled(timeout).to_string()),
-                false => self.close_one(at, HandshakeError::TimedOut(timeout).into()),
-            }
+            self.close_one(at, HandshakeError::TimedOut(timeout).into());
         }
     }
 

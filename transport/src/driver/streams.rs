@@ -1,11 +1,11 @@
 //! The two ends of a stream: frames that QUIC has not accepted yet, and frames cut from what it delivers.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
 use quinn_proto::StreamId;
 
-use crate::frame::FrameCutter;
+use crate::frame::{FrameCutter, FrameError};
 use crate::quic::{Connection, Ended};
 use crate::reader::FrameReadError;
 use crate::total::Total;
@@ -127,9 +127,13 @@ impl InStream {
         self.cutter.share(unfinished, bytes_max);
     }
 
-    /// When the frame that counts towards that last made progress, if there is one.
-    pub fn progressed_at(&mut self, now: Instant) -> Option<Instant> {
-        self.cutter.progressed_at(now)
+    /// When a frame that counts towards that must have made progress, if there is one.
+    pub fn due(
+        &mut self,
+        now: Instant,
+        stall_max: Duration,
+    ) -> Result<Option<Instant>, FrameError> {
+        self.cutter.due(now, stall_max)
     }
 
     /// The first byte of the stream, which is not part of a frame, if it has arrived.

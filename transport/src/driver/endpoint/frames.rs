@@ -100,12 +100,6 @@ impl Endpoint {
         let reason = format!(
             "more than {bytes_max} bytes of replies wait for {whom}: it has to read faster"
         );
-        self.close_slow(at, reason);
-    }
-
-    /// Disconnects a client that holds memory for too long.
-    pub(super) fn close_slow(&mut self, at: usize, reason: String) {
-        self.counters.gateway_slow_clients.add(1);
         self.close_one(at, End::Closed(CloseCode::SlowClient, reason));
     }
 
@@ -119,6 +113,7 @@ impl Endpoint {
                 ));
             }
             End::Closed(CloseCode::SlowClient, reason) => {
+                self.counters.gateway_slow_clients.add(1);
                 let identity = &client.identity;
                 self.log
                     .warn(format!("{identity} at {address} is disconnected: {reason}"));

@@ -104,14 +104,15 @@ impl Endpoint {
                     let (limits, times) =
                         (&self.limits, (&mut self.clients.return_times, self.now));
                     let read = client.read(quic, limits, &mut self.arrivals, &self.counters, times);
-                    connection.limit = client.limit(limits, self.now);
-                    return read.map_err(|end| match end {
+                    connection.limit = read.map_err(|end| match end {
                         ClientEnd::Violation(reason) => End::Violation(reason),
+                        ClientEnd::Stalled(reason) => End::Closed(CloseCode::SlowClient, reason),
                         // If the client closes its stream but not its connection, the connection is useless.
                         ClientEnd::Finished => {
                             End::Closed(CloseCode::Shutdown, "the client's stream ended".to_owned())
                         }
-                    });
+                    })?;
+                    return Ok(());
                 }
             }
         }
