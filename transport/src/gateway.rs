@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quinn::Connection;
@@ -253,7 +253,9 @@ impl Gateway {
     }
 
     async fn read(&self, mut share: ClientShare, link: &ClientLink, mut reader: FrameReader) {
-        reader.share(self.unfinished.clone(), &self.limits);
+        let bytes_max = self.limits.clients_unfinished_bytes_max;
+        let stall_max = Duration::from_millis(self.limits.request_stall_ms_max);
+        reader.share(self.unfinished.clone(), bytes_max, stall_max);
         let mut frames = Vec::new();
         loop {
             let skipped_frame = match reader.many(&mut frames).await {

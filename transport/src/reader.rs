@@ -7,7 +7,6 @@ use bytes::{Buf, Bytes};
 use quinn::{ReadError, RecvStream};
 
 use crate::frame::{FrameCutter, FrameError};
-use crate::limits::Limits;
 use crate::total::Total;
 
 /// The number of chunks read each time the connection is locked. A chunk comes from at most one packet.
@@ -50,11 +49,10 @@ impl FrameReader {
         self.cutter.allow(frame_bytes_max);
     }
 
-    /// Counts incomplete frames towards `unfinished`, with the limits in bytes and in time that clients have.
-    pub fn share(&mut self, unfinished: Total, limits: &Limits) {
-        let bytes_max = limits.clients_unfinished_bytes_max;
+    /// Counts incomplete frames towards `unfinished`. Each of them may be without progress for `stall_max`.
+    pub fn share(&mut self, unfinished: Total, bytes_max: usize, stall_max: Duration) {
         self.cutter.share(unfinished, bytes_max);
-        self.stall_max = Duration::from_millis(limits.request_stall_ms_max);
+        self.stall_max = stall_max;
     }
 
     /// The first byte of the stream, which is not part of a frame.
