@@ -153,20 +153,20 @@ fn frames_that_wait_for_room_arrive_whole_and_in_order() {
     world.expect_all_arrived();
 }
 
-/// No further packet arrives that would remind the replica of them.
+/// The frame of one peer takes all room. Neither a further packet nor a timer reminds the replica of the other one.
 #[test]
 fn frames_that_wait_are_read_as_soon_as_there_is_room() {
     let limits = Limits {
         inbox_peer_bytes_max: 30_000,
         ..Limits::default()
     };
-    let mut world = World::with(2, 12, loopback, limits);
+    let mut world = World::with(3, 12, loopback, limits);
     world.path.mtu = 65_000;
     world.run(SECOND, false);
-    for _ in 0..10 {
-        world.send_frame(0, 1, Lane::Data, 40_000);
+    for from in [0, 1] {
+        world.send_frame(from, 2, Lane::Data, 40_000);
     }
-    world.run(millis(20), false);
+    world.run(world.path.delay, false);
     assert!(world.sum(|counters| counters.inbox_peer_waits.get()) > 0);
     world.expect_all_arrived();
 }
