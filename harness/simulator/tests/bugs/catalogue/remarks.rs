@@ -65,7 +65,7 @@ pub const REMARKS: &[(&str, &str)] = &[
     ),
     (
         "a lane that waited for room is forgotten",
-        "No simulated cluster sends enough to fill the room for what arrives.",
+        "No simulated cluster sends enough to fill the room for what arrives. `frames_that_wait_are_read_…` fails with it, but was made to only after this hunt.",
     ),
     (
         "the room for values leaks",
@@ -90,6 +90,10 @@ pub const REMARKS: &[(&str, &str)] = &[
     (
         "the room for control frames leaks",
         "The lane waits for room that never comes, and its connection is looked at for ever.",
+    ),
+    (
+        "a connection that was looked at is not looked at again",
+        "At 2b91219 the same seed broke liveness. Why it now uses up its minute of CPU time instead is not known.",
     ),
 ];
 
