@@ -25,6 +25,8 @@ use super::violation;
 
 /// A connection is given up or forgotten after so many timeouts at the earliest.
 const PATIENCE_TIMEOUTS: u64 = 3;
+/// Whatever those timeouts are, a connection that has ended is forgotten after this time. It no longer counts towards any limit.
+const CLOSING_NS_MAX: u64 = 3_000_000_000;
 /// What TLS may send after the handshake, in all: a few tickets.
 const TICKETS_BYTES_MAX: u64 = 64 * 1024;
 
@@ -182,7 +184,7 @@ impl Established {
             return;
         }
         if self.idle_at() <= now {
-            return self.lose(Closing::silent(now), ConnectionError::TimedOut);
+            return self.end(Closing::silent(now), Some(ConnectionError::TimedOut));
         }
         self.is_ping_due |= self.ping_at.take_if(|at| *at <= now).is_some();
         if self.loss_deadline().is_some_and(|at| at <= now) {
@@ -199,23 +201,30 @@ impl Established {
 
     /// Ends the connection, and tells the other side why.
     pub fn close(&mut self, now: Time, code: u64, reason: &str) {
-        let closing = Closing::on_purpose(now.plus(self.patience_ns()), code, reason);
-        self.closing.get_or_insert(Box::new(closing));
+        let closing = Closing::on_purpose(self.forgotten_at(now), code, reason);
+        self.end(closing, None);
     }
 
     /// The other side has ended the connection, or says that it does not know it.
     pub fn abandon(&mut self, now: Time, reason: ConnectionError) {
-        self.lose(Closing::silent(now.plus(self.patience_ns())), reason);
+        self.end(Closing::silent(self.forgotten_at(now)), Some(reason));
     }
 
     fn fail(&mut self, now: Time, error: TransportError) {
-        let closing = Closing::on_error(now.plus(self.patience_ns()), &error);
-        self.lose(closing, error.into());
+        let closing = Closing::on_error(self.forgotten_at(now), &error);
+        self.end(closing, Some(error.into()));
     }
 
-    fn lose(&mut self, closing: Closing, reason: ConnectionError) {
+    fn forgotten_at(&self, now: Time) -> Time {
+        now.plus(self.patience_ns().min(CLOSING_NS_MAX))
+    }
+
+    /// Its windows are given to others from now on, so it must not keep what is in them.
+    fn end(&mut self, closing: Closing, reason: Option<ConnectionError>) {
         if self.closing.is_none() {
-            (self.closing, self.rare.lost) = (Some(Box::new(closing)), Some(reason));
+            (self.closing, self.rare.lost) = (Some(Box::new(closing)), reason);
+            self.streams.discard();
+            self.recovery.discard();
         }
     }
 

@@ -324,6 +324,11 @@ impl Recovery {
         }
     }
 
+    /// The connection has ended, so no packet will be acknowledged any more.
+    pub fn discard(&mut self) {
+        self.sent = Queue::default();
+    }
+
     /// Returns to packets that the path carries.
     pub fn shrink(&mut self, now: Time) {
         self.size.shrink(now);

@@ -121,6 +121,16 @@ impl Streams {
         self.owes_credit = true;
     }
 
+    /// The connection has ended. Its streams remain, but are empty and take no more bytes.
+    pub fn discard(&mut self) {
+        for at in 0..self.sending.len() {
+            self.sending[at].1 = SendStream::new(0);
+        }
+        for at in 0..self.receiving.len() {
+            self.receiving[at].1 = RecvStream::new(0);
+        }
+    }
+
     /// Takes as much from the front of `chunk` as there is room for, and returns how much that is.
     #[inline]
     pub fn write(&mut self, id: StreamId, chunk: &mut Bytes) -> usize {

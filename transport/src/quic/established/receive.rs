@@ -54,7 +54,7 @@ impl Established {
         self.ping_at = self.keep_alive_ns.map(|ns| now.plus(ns));
         let packet = packet.freeze();
         let (mut rest, mut needs_ack) = (&packet[frames], false);
-        while !rest.is_empty() {
+        while !rest.is_empty() && self.closing.is_none() {
             let frame = Frame::take(&mut rest);
             let malformed = || violation(Code::FRAME_ENCODING_ERROR, "a frame is malformed");
             let frame = frame.ok_or_else(malformed)?;

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use bytes::Bytes;
 use proptest::prelude::*;
 use quinn_proto::{ConnectionError, Dir, TransportErrorCode as Code};
 
@@ -155,6 +156,33 @@ fn a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever(
     };
     let moves = (0..20_000).take_while(is_followed).count();
     assert!((100..10_000).contains(&moves), "{moves}");
+}
+
+/// Its windows are given to others at once, and the other side can make its timeouts as long as it likes.
+#[test]
+fn a_connection_that_has_ended_keeps_no_bytes_and_is_soon_forgotten() {
+    let ends: [fn(&mut Pair); 3] = [
+        |pair| pair.ends[CALLED].close(pair.now, 7, ""),
+        |pair| say(pair, &[0x1d, 7, 0, 0x0e, 2, 1, 1, 7]),
+        |pair| say(pair, &[0x21]),
+    ];
+    for end in ends {
+        let mut pair = Pair::linked(OURS, 8, CALM);
+        pair.path.lost_percent = 100;
+        say(&mut pair, &[0x0e, 2, 0, 1, 7]);
+        let called = pair.ends[CALLED].ours();
+        called.established().recovery.ack_delay_ns = 16_000_000_000;
+        let (input, out) = (called.accept(Dir::Uni), called.open(Dir::Uni).unwrap());
+        let reply = Bytes::from(vec![1; 5_000]);
+        called.write(out, &mut reply.clone());
+        end(&mut pair);
+        let called = pair.ends[CALLED].ours();
+        called.write(out, &mut reply.clone());
+        assert!(reply.is_unique());
+        assert_eq!(called.read(input.unwrap()), Ok(None));
+        pair.run(4 * SECOND);
+        assert!(pair.ends[CALLED].ours().is_over());
+    }
 }
 
 fn number() -> impl Strategy<Value = u64> {
