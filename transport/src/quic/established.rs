@@ -6,7 +6,7 @@ mod send;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use quinn_proto::{ConnectionError, ConnectionId, Side, TransportError};
+use quinn_proto::{ConnectionError, ConnectionId, Side, TransportError, TransportErrorCode};
 use synod_engine::ids::Time;
 
 use super::Settings;
@@ -185,6 +185,10 @@ impl Established {
         }
         if self.idle_at() <= now {
             return self.end(Closing::silent(now), Some(ConnectionError::TimedOut));
+        }
+        if self.recovery.is_overfull() {
+            let reason = "too many packets are not acknowledged";
+            return self.fail(now, violation(TransportErrorCode::INTERNAL_ERROR, reason));
         }
         self.is_ping_due |= self.ping_at.take_if(|at| *at <= now).is_some();
         if self.loss_deadline().is_some_and(|at| at <= now) {

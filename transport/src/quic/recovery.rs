@@ -21,6 +21,10 @@ const PROBES: u8 = 2;
 const DOUBLINGS_MAX: u32 = 16;
 /// No more packets wait for their acknowledgement, apart from probes. The largest window has fewer, unless they are short.
 const SENT_MAX: usize = 16_384;
+/// The probes beyond that. A silent side gets fewer before it is given up, since their timeout doubles.
+const SENT_PROBES_MAX: usize = 64;
+/// So many of the oldest packets are searched for something that can travel with probes.
+const SEARCHED_MAX: usize = 64;
 
 pub struct Recovery {
     /// The packets that have to be acknowledged, by their numbers. The first one has not been.
@@ -125,6 +129,11 @@ impl Recovery {
     /// Whether no further packet can be remembered.
     pub fn is_full(&self) -> bool {
         self.sent.len() >= SENT_MAX
+    }
+
+    /// Whether the other side keeps drawing probes, and acknowledges fewer than it gets.
+    pub fn is_overfull(&self) -> bool {
+        self.sent.len() >= SENT_MAX + SENT_PROBES_MAX
     }
 
     /// There is nothing to send.
@@ -317,7 +326,7 @@ impl Recovery {
         self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
         (self.probes, self.last_sent_at) = (PROBES, now);
         // What fits into the probes travels with them, which saves a lone command a round trip.
-        let mut waiting = self.sent.iter();
+        let mut waiting = self.sent.iter().take(SEARCHED_MAX);
         let oldest = waiting.find(|packet| packet.contents.parts().next().is_some());
         if let Some(oldest) = oldest.filter(|it| it.bytes <= u16::from(PROBES) * MTU_MIN) {
             settle(&oldest.contents, Fate::Lost);

@@ -1,5 +1,6 @@
 //! Packets from somebody who has no keys, and from somebody who has them and breaks the rules.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -156,6 +157,33 @@ fn a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever(
     };
     let moves = (0..20_000).take_while(is_followed).count();
     assert!((100..10_000).contains(&moves), "{moves}");
+}
+
+/// Each acknowledgement ends with a packet that needs none, so the round trip does not seem to grow.
+#[test]
+fn a_caller_that_acknowledges_only_half_of_the_probes_is_given_up() {
+    let mut pair = Pair::linked(OURS, 9, CALM);
+    pair.ends[CALLED].ours().ping();
+    let send_all = |pair: &mut Pair| {
+        let called = pair.ends[CALLED].ours();
+        while called.transmit(pair.now, 1, &mut Vec::new()).is_some() {}
+        called.established().keys.next_number() - 1
+    };
+    let mut mere_acks = VecDeque::new();
+    let last = (0..20_000).find(|nth| {
+        send_all(&mut pair);
+        pair.now = pair.ends[CALLED].ours().deadline().unwrap();
+        pair.ends[CALLED].ours().expire(pair.now);
+        send_all(&mut pair);
+        say(&mut pair, &[0x1f]);
+        mere_acks.push_back(send_all(&mut pair));
+        if nth % 2 == 1 {
+            let highest = mere_acks.pop_front().unwrap();
+            say(&mut pair, &[0x02, highest, 0, 0, highest]);
+        }
+        pair.ends[CALLED].lost.is_some()
+    });
+    assert!(last.is_some_and(|last| last > 10_000), "{last:?}");
 }
 
 /// Its windows are given to others at once, and the other side can make its timeouts as long as it likes.
