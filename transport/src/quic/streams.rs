@@ -18,6 +18,8 @@ use super::{varint, violation};
 const TICKETS: u8 = u8::MAX;
 /// With less room, a packet is full: kind, stream, offset and length, and one byte.
 const FRAME_BYTES_MIN: usize = 1 + 1 + 8 + 4 + 1;
+/// A chunk is not cut into shorter pieces while an acknowledgement is still to come. Each piece costs memory that no window counts.
+const PIECE_BYTES_MIN: u64 = 512;
 /// The ids of so many streams of each kind have one byte.
 const STREAMS_MAX: u64 = 16;
 
@@ -137,11 +139,13 @@ impl Streams {
         let room = (self.credit - self.written).min(self.kept_max.saturating_sub(self.kept));
         let stream = find(&mut self.sending, id.into()).expect("the stream is open");
         let bytes = room.min(stream.room()).min(chunk.len() as u64);
-        if bytes > 0 {
-            stream.push(chunk.split_to(bytes as usize));
-            self.written += bytes;
-            self.kept += bytes;
+        let is_short = bytes < PIECE_BYTES_MIN.min(chunk.len() as u64);
+        if bytes == 0 || is_short && !stream.is_empty() {
+            return 0;
         }
+        stream.push(chunk.split_to(bytes as usize));
+        self.written += bytes;
+        self.kept += bytes;
         bytes as usize
     }
 

@@ -186,6 +186,20 @@ fn a_caller_that_acknowledges_only_half_of_the_probes_is_given_up() {
     assert!(last.is_some_and(|last| last > 10_000), "{last:?}");
 }
 
+/// Each piece would cost forty bytes of memory.
+#[test]
+fn credit_that_comes_byte_by_byte_is_not_used_so() {
+    let mut pair = Pair::linked(OURS, 10, CALM);
+    let id = pair.ends[CALLED].open(Dir::Uni).unwrap();
+    let mut rest = Bytes::from(vec![7; 5 << 20]);
+    let credit = pair.ends[CALLED].ours().write(id, &mut rest) as u64;
+    let pieces = (1..=2_048).filter(|more| {
+        say(&mut pair, &[0x11, id.into(), credit + more]);
+        pair.ends[CALLED].ours().write(id, &mut rest) > 0
+    });
+    assert_eq!(pieces.count(), 4);
+}
+
 /// Its windows are given to others at once, and the other side can make its timeouts as long as it likes.
 #[test]
 fn a_connection_that_has_ended_keeps_no_bytes_and_is_soon_forgotten() {
