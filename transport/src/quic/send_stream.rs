@@ -56,6 +56,11 @@ impl SendStream {
         self.chunks.is_empty()
     }
 
+    /// How many bytes have never been sent.
+    pub fn unsent_bytes(&self) -> u64 {
+        self.end - self.sent_end
+    }
+
     /// Whether anything waits to be sent.
     #[inline]
     pub fn has_output(&self) -> bool {

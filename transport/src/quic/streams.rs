@@ -264,6 +264,13 @@ impl Streams {
             || self.tickets.as_deref().is_some_and(SendStream::has_output)
     }
 
+    /// Whether a packet with this much room takes the last bytes that can be sent before some are acknowledged.
+    #[inline]
+    pub fn needs_ack(&self, room: usize) -> bool {
+        let unsent = self.sending.iter().map(|(_, stream)| stream.unsent_bytes());
+        self.kept + PIECE_BYTES_MIN > self.kept_max && unsent.sum::<u64>() <= room as u64
+    }
+
     /// Appends a frame with the most urgent bytes, if there are any and `buffer` is not nearly `end` bytes long.
     #[inline]
     pub fn write_part(&mut self, end: usize, buffer: &mut Vec<u8>) -> Option<Part> {

@@ -107,6 +107,22 @@ fn a_sender_stops_at_its_credit_and_gets_more_even_if_that_is_lost_at_first() {
 }
 
 #[test]
+fn a_sender_with_a_small_window_does_not_wait_for_delayed_acknowledgements() {
+    const WINDOW_BYTES: usize = 64 << 10;
+    const WINDOWS: usize = 16;
+    let mut pair = Pair::linked(OURS, 2, Path { mtu: 9_000, ..CALM });
+    pair.ends[CALLED].ours().widen(3, WINDOW_BYTES as u32);
+    let id = pair.ends[CALLED].open(Dir::Uni).unwrap();
+    let (mut rest, since) = (Bytes::from(vec![7; WINDOWS * WINDOW_BYTES]), pair.now);
+    pair.run_until(|pair| {
+        pair.ends[CALLED].write(id, &mut rest);
+        rest.is_empty()
+    });
+    let round_trips = (pair.now - since).div_duration_f64(2 * CALM.delay);
+    assert!(round_trips < 2.0 * WINDOWS as f64, "{round_trips}");
+}
+
+#[test]
 fn a_request_and_its_reply_take_one_packet_each() {
     let mut pair = Pair::linked(OURS, 3, CALM);
     let id = pair.ends[CALLER].open(Dir::Bi).unwrap();

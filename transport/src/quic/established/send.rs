@@ -107,7 +107,8 @@ impl Established {
             notices: std::mem::take(&mut self.notices),
             ..Contents::default()
         };
-        if purpose == Purpose::Probe || self.recovery.needs_ack() {
+        let needs_ack = self.recovery.needs_ack() || self.streams.needs_ack(end - buffer.len());
+        if purpose == Purpose::Probe || needs_ack {
             self.ask_for_ack(buffer);
         } else if self.is_ping_due {
             varint::put(buffer, kind::PING);
