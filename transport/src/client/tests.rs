@@ -2,6 +2,7 @@
 
 mod absence;
 mod crowd;
+mod greedy;
 mod heavy;
 mod idle;
 mod restless;

@@ -160,7 +160,7 @@ impl<S: Prefetch> Connections<S> {
     /// Takes in one of the datagrams that were `received`.
     pub fn receive(&mut self, now: Instant, received: &Received, datagram: BytesMut) -> Came {
         let (handshake, packet) = quic::split(datagram);
-        let came = handshake.map(|packets| self.pass_to_quinn(now, received, packets));
+        let came = handshake.map(|packets| self.pass_to_quinn(now, received, &packets));
         let Some(packet) = packet else {
             return came.unwrap_or(Came::Nothing);
         };
@@ -176,7 +176,7 @@ impl<S: Prefetch> Connections<S> {
                     self.known(at).quic.receive_reset(now);
                     Came::For(at)
                 }
-                None => self.pass_to_quinn(now, received, packet),
+                None => self.pass_to_quinn(now, received, &packet),
             },
         }
     }
@@ -188,9 +188,10 @@ impl<S: Prefetch> Connections<S> {
         Came::For(at)
     }
 
-    fn pass_to_quinn(&mut self, now: Instant, received: &Received, datagram: BytesMut) -> Came {
+    /// Quinn gets a copy. It may keep the packets and counts only their length, while a part of a train would keep all of that in memory.
+    fn pass_to_quinn(&mut self, now: Instant, received: &Received, packets: &[u8]) -> Came {
         let (from, to, ecn) = (received.from, received.to, received.ecn);
-        let mut answer = Vec::new();
+        let (datagram, mut answer) = (BytesMut::from(packets), Vec::new());
         let event = self.quic.handle(now, from, to, ecn, datagram, &mut answer);
         match event {
             Some(DatagramEvent::ConnectionEvent(ConnectionHandle(at), event)) => {
