@@ -204,7 +204,8 @@ impl Arrivals {
     }
 }
 
-fn cost(frame: &Bytes) -> usize {
+/// The bytes for which a frame counts towards a limit.
+pub fn cost(frame: &Bytes) -> usize {
     frame.len() + ARRIVAL_BYTES
 }
 

@@ -63,6 +63,8 @@ pub struct Counters {
     pub certificate_renewals_refused: Counter,
     /// Connections closed because their certificate was revoked.
     pub revoked_connections: Counter,
+    /// Times that reading from a client paused because clients had sent too much for one turn.
+    pub client_read_waits: Counter,
     /// Times that reading data from a peer paused because the inbox was full.
     pub inbox_peer_waits: Counter,
     /// The same for control frames.
@@ -150,6 +152,7 @@ impl Counters {
             self.certificate_renewals_refused.get(),
         );
         report(metrics::REVOKED_CONNECTIONS, self.revoked_connections.get());
+        report(metrics::CLIENT_READ_WAITS, self.client_read_waits.get());
         report(metrics::INBOX_PEER_WAITS, self.inbox_peer_waits.get());
         report(metrics::INBOX_CONTROL_WAITS, self.inbox_control_waits.get());
         report(metrics::INBOX_REFUSED, self.inbox_refused.get());

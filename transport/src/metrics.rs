@@ -104,6 +104,8 @@ synod_engine::define_metrics! {
     CLIENT_RECEIVED_BYTES: Counter, Bytes;
 
     // The way to the engine.
+    /// Times that reading from a client paused because clients had sent too much for one turn.
+    CLIENT_READ_WAITS: Counter, Times;
     /// Times that reading data from a peer paused because the inbox was full.
     INBOX_PEER_WAITS: Counter, Times;
     /// Times that reading control frames from a peer paused because the inbox was full.

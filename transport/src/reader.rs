@@ -11,6 +11,8 @@ use crate::total::Total;
 
 /// The number of chunks read each time the connection is locked. A chunk comes from at most one packet.
 const CHUNKS_PER_READ: usize = 32;
+/// After so many frames, other tasks get a turn. A window holds hundreds of thousands, and reading never has to wait for those.
+const FRAMES_IN_A_ROW_MAX: usize = 1_024;
 
 pub struct FrameReader {
     stream: RecvStream,
@@ -21,6 +23,8 @@ pub struct FrameReader {
     pending: VecDeque<Bytes>,
     /// For how long a frame that takes shared room may make no progress.
     stall_max: Duration,
+    /// Since other tasks last got a turn for that reason.
+    frames_in_a_row: usize,
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -41,6 +45,7 @@ impl FrameReader {
             slots: vec![Bytes::new(); CHUNKS_PER_READ],
             pending: VecDeque::new(),
             stall_max: Duration::ZERO,
+            frames_in_a_row: 0,
         }
     }
 
@@ -79,11 +84,19 @@ impl FrameReader {
         }
     }
 
-    /// Appends all frames that have arrived, at least one.
+    /// Appends frames that have arrived, at least one.
     pub async fn many(&mut self, frames: &mut Vec<Bytes>) -> Result<(), FrameReadError> {
-        frames.push(self.one().await?);
-        while let Some(frame) = self.cut()? {
+        if self.frames_in_a_row >= FRAMES_IN_A_ROW_MAX {
+            self.frames_in_a_row = 0;
+            tokio::task::yield_now().await;
+        }
+        let mut next = Some(self.one().await?);
+        while let Some(frame) = next.take() {
             frames.push(frame);
+            self.frames_in_a_row += 1;
+            if self.frames_in_a_row < FRAMES_IN_A_ROW_MAX {
+                next = self.cut()?;
+            }
         }
         Ok(())
     }

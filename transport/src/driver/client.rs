@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_engine::ids::ClientId;
 
+use super::clients::Clients;
 use super::streams::{InStream, OutStream};
-use crate::arrivals::{Arrivals, ClientShare};
+use crate::arrivals::{Arrivals, ClientShare, cost};
 use crate::busy::refusals;
 use crate::counters::Counters;
 use crate::frame::FrameError;
@@ -14,7 +15,6 @@ use crate::holder::ClientIdentity;
 use crate::limits::Limits;
 use crate::quic::Connection;
 use crate::reader::FrameReadError;
-use crate::return_times::ReturnTimes;
 
 /// Bytes read before the arrivals and the refusals are updated.
 const READ_BYTES: usize = 1024 * 1024;
@@ -66,19 +66,20 @@ impl ClientStream {
         self.out.write(quic);
     }
 
-    /// Reads everything that has arrived, and refuses requests for which there is no room. If one remains incomplete, this returns
-    /// when it must have made progress, and how long it has for that.
+    /// Reads what has arrived, as far as this turn allows, and refuses requests for which there is no room. If one remains incomplete,
+    /// this returns when it must have made progress, and how long it has for that.
     pub fn read(
         &mut self,
         quic: &mut Connection,
         limits: &Limits,
         arrivals: &mut Arrivals,
         counters: &Counters,
-        (times, now): (&mut ReturnTimes, Instant),
+        (clients, now): (&mut Clients, Instant),
     ) -> Result<Option<(Instant, Duration)>, ClientEnd> {
         let mut frames = Vec::new();
-        loop {
-            let (more, skipped_frame) = match self.input.many(quic, READ_BYTES, &mut frames) {
+        while let Some(allowance) = clients.allowance(self.id) {
+            let bytes_max = allowance.min(READ_BYTES);
+            let (more, skipped_frame) = match self.input.many(quic, bytes_max, &mut frames) {
                 Ok(more) => (more, None),
                 Err(FrameReadError::Frame(FrameError::Skipped(frame))) => (true, Some(frame)),
                 Err(FrameReadError::Frame(error)) => {
@@ -88,6 +89,9 @@ impl ClientStream {
                     return Err(ClientEnd::Finished);
                 }
             };
+            if clients.note_read(self.id, frames.iter().map(cost).sum(), more) {
+                counters.client_read_waits.add(1);
+            }
             if !frames.is_empty() {
                 let bytes: usize = frames.iter().map(Bytes::len).sum();
                 counters
@@ -95,7 +99,7 @@ impl ClientStream {
                     .add(frames.len() as u64, bytes as u64);
                 arrivals.offer_client(&mut self.share, &mut frames);
             }
-            let turn_us = |bytes| times.skip(now, bytes);
+            let turn_us = |bytes| clients.return_times.skip(now, bytes);
             for refusal in refusals(&mut frames, skipped_frame, limits.busy_retry_us, turn_us) {
                 counters.inbox_refused.add(1);
                 let refused = refusal.map_err(|error| ClientEnd::Violation(error.to_string()))?;
@@ -111,5 +115,6 @@ impl ClientStream {
                 };
             }
         }
+        Ok(None)
     }
 }

@@ -1,11 +1,18 @@
 //! The table of connected clients, with what they share.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_engine::ids::{ClientId, IdMap};
 
 use crate::limits::Limits;
 use crate::return_times::ReturnTimes;
 use crate::total::Total;
+
+/// What is read from all clients in one turn. Their windows hold far more, and heartbeats would wait for all of it.
+const TURN_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// What is read from each client beyond that, so that a few cannot keep the others from being read.
+const TURN_BYTES_OF_EACH: usize = 4 * 1024;
 
 #[derive(Default)]
 pub struct Clients {
@@ -21,6 +28,9 @@ pub struct Clients {
     /// The total size of incomplete requests.
     pub unfinished: Total,
     pub return_times: ReturnTimes,
+    /// What was read in this turn, and the clients that have to wait for the next one.
+    read_bytes: usize,
+    waiting: BTreeSet<ClientId>,
 }
 
 impl Clients {
@@ -34,6 +44,30 @@ impl Clients {
 
     pub fn connections(&self) -> Vec<usize> {
         self.connections.values().copied().collect()
+    }
+
+    /// Begins a turn, and returns the connections of the clients that have waited for it.
+    pub fn begin(&mut self) -> impl Iterator<Item = usize> {
+        self.read_bytes = 0;
+        let waiting = std::mem::take(&mut self.waiting).into_iter();
+        waiting.filter_map(|client| self.connection(client))
+    }
+
+    /// How much may be read from this client now, unless it waits for the next turn.
+    pub fn allowance(&self, client: ClientId) -> Option<usize> {
+        let left = TURN_BYTES_MAX.saturating_sub(self.read_bytes);
+        (!self.waiting.contains(&client)).then_some(left.max(TURN_BYTES_OF_EACH))
+    }
+
+    /// So much was read from a client. Returns whether it `has_more` that has to wait for the next turn.
+    pub fn note_read(&mut self, client: ClientId, bytes: usize, has_more: bool) -> bool {
+        self.read_bytes += bytes;
+        has_more && self.read_bytes >= TURN_BYTES_MAX && self.waiting.insert(client)
+    }
+
+    /// Whether a client waits for the next turn.
+    pub fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
     }
 
     /// Adds a client, and returns its id and the size of its windows. `None` if there are too many.

@@ -181,6 +181,9 @@ impl Endpoint {
     /// Begins a turn.
     pub fn begin(&mut self, now: Instant) {
         self.now = now;
+        for at in self.clients.begin() {
+            self.connections.note_event(at);
+        }
     }
 
     /// Takes in datagrams.
@@ -260,6 +263,8 @@ impl Endpoint {
             // It may have had a place that is free now.
             self.waiting.may_enter = true;
         }
+        // Refusals wait like replies.
+        self.relieve();
     }
 
     /// Appends everything that has arrived to `arrivals`.
@@ -283,7 +288,8 @@ impl Endpoint {
     pub fn has_input(&self) -> bool {
         let may_enter = self.next_entry().is_some_and(|at| at <= self.now);
         let has_callers = may_enter || !self.callers.is_empty();
-        has_callers || !self.arrivals.is_empty() || self.connections.has_events()
+        let has_frames = !self.arrivals.is_empty() || self.clients.has_waiting();
+        has_callers || has_frames || self.connections.has_events()
     }
 
     /// Whether [`Endpoint::transmit`] may return something.

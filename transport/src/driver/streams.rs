@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::{Buf, Bytes};
 use quinn_proto::StreamId;
 
+use crate::arrivals::cost;
 use crate::frame::{FrameCutter, FrameError};
 use crate::quic::{Connection, Ended};
 use crate::reader::FrameReadError;
@@ -158,7 +159,7 @@ impl InStream {
         }
     }
 
-    /// Appends the frames that have arrived, until they have `bytes_max` bytes. Returns whether there may be more.
+    /// Appends the frames that have arrived, until they [`cost`] `bytes_max`. Returns whether there may be more.
     pub fn many(
         &mut self,
         quic: &mut Connection,
@@ -166,20 +167,14 @@ impl InStream {
         frames: &mut Vec<Bytes>,
     ) -> Result<bool, FrameReadError> {
         let mut bytes = 0;
-        loop {
-            while !self.rest.is_empty()
-                && let Some(frame) = self.cutter.cut(&mut self.rest)?
-            {
-                bytes += frame.len();
-                frames.push(frame);
-            }
-            if bytes >= bytes_max {
-                return Ok(true);
-            }
-            if !self.fill(quic)? {
+        while bytes < bytes_max {
+            let Some(frame) = self.one(quic)? else {
                 return Ok(false);
-            }
+            };
+            bytes += cost(&frame);
+            frames.push(frame);
         }
+        Ok(true)
     }
 
     /// Takes the next chunk, if one has arrived.

@@ -81,7 +81,7 @@ impl Endpoint {
     }
 
     /// While too much is waiting for all clients together, the client with the most waiting replies is disconnected.
-    fn relieve(&mut self) {
+    pub(super) fn relieve(&mut self) {
         let bytes_max = self.limits.clients_queue_bytes_max;
         while self.clients.queued.bytes() > bytes_max {
             let waiting = |at: &usize| match self.connections.get(*at).map(|each| &each.stage) {

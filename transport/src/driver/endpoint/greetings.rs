@@ -101,9 +101,8 @@ impl Endpoint {
                     return read.map_err(End::Violation);
                 }
                 Stage::Client(client) => {
-                    let (limits, times) =
-                        (&self.limits, (&mut self.clients.return_times, self.now));
-                    let read = client.read(quic, limits, &mut self.arrivals, &self.counters, times);
+                    let (limits, turn) = (&self.limits, (&mut self.clients, self.now));
+                    let read = client.read(quic, limits, &mut self.arrivals, &self.counters, turn);
                     connection.limit = read.map_err(|end| match end {
                         ClientEnd::Violation(reason) => End::Violation(reason),
                         ClientEnd::Stalled(reason) => End::Closed(CloseCode::SlowClient, reason),

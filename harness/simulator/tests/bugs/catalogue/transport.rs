@@ -126,7 +126,7 @@ pub const BUGS: &[Bug] = &[
         LIVENESS,
         &[edit(
             STREAMS,
-            "bytes += frame.len(); «frames.push(frame);»",
+            "bytes += cost(&frame); «frames.push(frame);»",
             "if frames.is_empty() { frames.push(frame); }",
         )],
     ),
