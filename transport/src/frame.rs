@@ -90,6 +90,11 @@ impl FrameCutter {
         self.frame_bytes_max = frame_bytes_max;
     }
 
+    /// Whether an incomplete frame takes shared room.
+    pub fn takes_room(&self) -> bool {
+        self.held.is_some()
+    }
+
     /// When the frame that takes shared room must have made progress, if there is one. To be asked whenever all that has arrived was
     /// read, and then again at that time.
     pub fn due(

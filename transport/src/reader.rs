@@ -113,7 +113,10 @@ impl FrameReader {
 
     /// Waits for more chunks, or until an incomplete frame is due to have made progress.
     async fn fill(&mut self) -> Result<(), FrameReadError> {
-        let due = self.cutter.due(Instant::now(), self.stall_max)?;
+        let due = match self.cutter.takes_room() {
+            true => self.cutter.due(Instant::now(), self.stall_max)?,
+            false => None,
+        };
         let reading = self.stream.read_chunks(&mut self.slots);
         let count = match due {
             None => reading.await?,
