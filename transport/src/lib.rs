@@ -51,6 +51,7 @@ mod members;
 mod mesh;
 pub mod metrics;
 mod network;
+mod offload;
 mod outqueue;
 mod path;
 mod paths;

@@ -13,6 +13,7 @@ use rustix::net::sockopt;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::gso::{GSO_BYTES_MAX, GsoBatches, packets_of};
+use crate::offload::Offload;
 use crate::socket_counters::{SocketCounters, packets_in};
 
 /// The size of the kernel's buffer in each direction. The default of 208 KiB loses packets at full rate.
@@ -27,6 +28,9 @@ const BIND_AGAIN: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub struct GsoSocket {
     inner: Arc<dyn AsyncUdpSocket>,
+    /// Another handle of the same socket, since that one hides why something was not sent.
+    sending: UdpSocket,
+    offload: Offload,
     mtu_max: usize,
     batches: GsoBatches,
     counters: Arc<SocketCounters>,
@@ -38,8 +42,11 @@ impl GsoSocket {
         mtu_max: u16,
         counters: Arc<SocketCounters>,
     ) -> io::Result<GsoSocket> {
+        let sending = bind(listen)?;
         Ok(GsoSocket {
-            inner: TokioRuntime.wrap_udp_socket(bind(listen)?)?,
+            inner: TokioRuntime.wrap_udp_socket(sending.try_clone()?)?,
+            offload: Offload::new(&sending)?,
+            sending,
             mtu_max: usize::from(mtu_max),
             batches: GsoBatches::default(),
             counters,
@@ -47,7 +54,10 @@ impl GsoSocket {
     }
 
     fn send(&self, transmit: &Transmit) -> io::Result<()> {
-        self.inner.try_send(transmit)?;
+        if !self.offload.send(&self.sending, transmit) {
+            // The runtime has to see for itself that there is no room, or it would not wait for some.
+            self.inner.try_send(transmit)?;
+        }
         let packets = packets_in(transmit.contents.len(), transmit.segment_size);
         self.counters.note_sent(packets);
         Ok(())
@@ -169,7 +179,7 @@ impl AsyncUdpSocket for GsoSocket {
 
     fn max_transmit_segments(&self) -> usize {
         let train = self.batches.packets_max();
-        self.inner.max_transmit_segments().min(train)
+        self.offload.packets_max().min(train)
     }
 
     /// Packets received together have at most 64 KiB. For each of 32 receive slots, quinn allocates this number times
@@ -256,6 +266,16 @@ mod tests {
             let buffer = socket.max_receive_segments() * usize::from(mtu_max);
             assert!(socket.max_receive_segments() == 1 || buffer >= GSO_BYTES_MAX);
         }
+    }
+
+    #[tokio::test]
+    async fn an_address_that_the_kernel_refuses_does_not_end_the_trains() {
+        let port_zero = SocketAddr::from(([127, 0, 0, 1], 0));
+        let socket = GsoSocket::bind(port_zero, 1_452, Arc::default());
+        let socket = Arc::new(socket.expect("a free port"));
+        let before = socket.max_transmit_segments();
+        send(&socket, &train(port_zero, &[0; 200], 100)).await;
+        assert_eq!(socket.max_transmit_segments(), before);
     }
 
     #[tokio::test]

@@ -17,7 +17,7 @@ use super::received::Received;
 use super::refusals;
 use super::trains::{Train, Trains};
 use super::uring::Ring;
-use crate::path::MTU_MIN;
+use crate::offload::Offload;
 use crate::socket::bind;
 use crate::socket_counters::{SocketCounters, packets_in};
 
@@ -30,7 +30,7 @@ pub const EVENTS: usize = 2;
 
 pub struct DatagramSocket {
     socket: UdpSocket,
-    state: UdpSocketState,
+    offload: Offload,
     calls: Calls,
     /// The kernel may have reports about datagrams that were refused.
     has_reports: bool,
@@ -70,13 +70,13 @@ impl DatagramSocket {
                 "the system does not report closed ports, so that only silence shows that a peer is gone: {error}"
             );
         }
-        let state = UdpSocketState::new((&socket).into())?;
+        let offload = Offload::new(&socket)?;
         if !gro {
             // A kernel that cannot do it refuses this as well.
             let _ = setsockopt(&socket, sockopt::UdpGroSegment, &false);
         }
         Ok(DatagramSocket {
-            state,
+            offload,
             socket,
             calls: Calls::Plain(vec![0; TRAINS * TRAIN_BYTES_MAX].into()),
             has_reports: false,
@@ -103,12 +103,12 @@ impl DatagramSocket {
     }
 
     pub fn may_fragment(&self) -> bool {
-        self.state.may_fragment()
+        self.offload.state.may_fragment()
     }
 
     /// The number of packets that the kernel takes at once. It falls to 1 if the network card refuses to divide them.
     pub fn packets_max(&self) -> usize {
-        self.state.max_gso_segments()
+        self.offload.packets_max()
     }
 
     /// Passes what has arrived to `take`. Returns whether there may be more.
@@ -119,7 +119,7 @@ impl DatagramSocket {
             take(received);
         };
         let more = match &mut self.calls {
-            Calls::Plain(room) => receive_into(room, (&self.socket, &self.state), count),
+            Calls::Plain(room) => receive_into(room, (&self.socket, &self.offload.state), count),
             Calls::Ring(ring) => ring.receive(count),
         };
         if packets > 0 {
@@ -240,7 +240,7 @@ impl DatagramSocket {
             } else if !self.is_blocked {
                 // The error may be that of an earlier datagram.
                 self.has_reports = true;
-                self.is_blocked = !self.send_again(train);
+                self.is_blocked = !self.send_alone(train);
                 gone |= Sent::from(!self.is_blocked) << nth;
             }
         }
@@ -255,41 +255,17 @@ impl DatagramSocket {
         self.is_blocked
     }
 
-    /// Sends a train that has failed, and returns whether there was room. If its datagrams may be too large, they are sent one by one:
-    /// some kernels refuse such a train as if they could send no trains at all.
-    fn send_again(&self, train: &Train) -> bool {
-        let (transmit, contents) = (&train.transmit, &train.contents);
-        match transmit.segment_size {
-            Some(size) if train.is_joined && size > usize::from(MTU_MIN) => {
-                let one = Transmit {
-                    size,
-                    segment_size: None,
-                    ..*transmit
-                };
-                contents
-                    .chunks_exact(size)
-                    .all(|datagram| self.send_alone(&one, datagram))
-            }
-            Some(_) | None => self.send_alone(transmit, contents),
-        }
-    }
-
-    /// Sends datagrams, and returns whether there was room. Datagrams that the kernel refuses for another reason are
-    /// lost, as on any network.
-    fn send_alone(&self, transmit: &Transmit, buffer: &[u8]) -> bool {
+    /// Sends a train that has failed, and returns whether there was room.
+    fn send_alone(&self, train: &Train) -> bool {
+        let transmit = &train.transmit;
         let transmit = udp::Transmit {
             destination: transmit.destination,
             ecn: transmit.ecn.map(ecn_out),
-            contents: &buffer[..transmit.size],
+            contents: &train.contents[..transmit.size],
             segment_size: transmit.segment_size,
             src_ip: transmit.src_ip,
         };
-        let has_room = match self.state.try_send((&self.socket).into(), &transmit) {
-            Ok(()) => true,
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => false,
-            // The error of an earlier datagram, mostly. An error of this one is logged if it comes again.
-            Err(_) => self.state.send((&self.socket).into(), &transmit).is_ok(),
-        };
+        let has_room = self.offload.send(&self.socket, &transmit);
         if has_room {
             let packets = packets_in(transmit.contents.len(), transmit.segment_size);
             self.counters.note_sent(packets);

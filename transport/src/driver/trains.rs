@@ -27,8 +27,8 @@ pub struct Trains {
 pub struct Train {
     pub transmit: Transmit,
     pub contents: Vec<u8>,
-    /// Whether its datagrams were added one by one. They may be probes of a size that the path does not carry.
-    pub is_joined: bool,
+    /// Whether its datagrams were added one by one.
+    is_joined: bool,
 }
 
 impl Trains {

@@ -96,15 +96,32 @@ fn datagrams_for_many_addresses_leave_with_one_system_call() {
     });
 }
 
+/// A stranger can call from port 0, and a route into a black hole gives the same error.
 #[test]
-fn a_failed_train_that_may_consist_of_probes_is_sent_again_one_by_one() {
-    for (size, expected) in [(100, 1), (2_000, 3)] {
-        let (mut socket, mut other) = (plain("127.0.0.1:0"), plain("127.0.0.1:0"));
-        (0..3).for_each(|_| socket.post(to(address(&other), size), vec![0; size], 64));
-        assert!(socket.send_again(&socket.trains.first()[0]));
-        assert_eq!(sends(&socket), expected);
-        arrivals(&mut other, 3 * size);
-    }
+fn an_address_that_the_kernel_refuses_does_not_end_the_trains() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut socket, nowhere) = (bind(), SocketAddr::from(([127, 0, 0, 1], 0)));
+        let before = socket.packets_max();
+        for datagrams in [1, 3] {
+            (0..datagrams).for_each(|_| socket.post(to(nowhere, 100), vec![0; 100], 64));
+            socket.flush();
+            assert_eq!((socket.packets_max(), socket.is_blocked()), (before, false));
+        }
+    });
+}
+
+/// No kernel takes so many packets at once, which it says as if the network card took none.
+#[test]
+fn trains_end_if_one_is_refused_whose_datagrams_can_leave_alone() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut socket, other) = (bind(), listener());
+        let train = Transmit {
+            segment_size: Some(1),
+            ..to(other.local_addr().expect("bound"), 1_000)
+        };
+        send(&mut socket, train, &[0; 1_000]);
+        assert_eq!(socket.packets_max(), 1);
+    });
 }
 
 /// Short and long ones, and many times as many as there are buffers.

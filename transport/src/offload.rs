@@ -1,0 +1,56 @@
+//! Whether the kernel takes several packets at once, which shows only when it refuses them.
+//!
+//! It says so with an error that it also has for a datagram to port 0 or into a black hole, and for a train of packets that are too
+//! large. quinn-udp gives up trains for good in all of these cases, so its opinion counts only at the start.
+
+use std::io;
+use std::net::UdpSocket;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use quinn::udp::{Transmit, UdpSocketState};
+
+#[derive(Debug)]
+pub struct Offload {
+    pub state: UdpSocketState,
+    packets_max: AtomicUsize,
+}
+
+impl Offload {
+    /// Also sets the options of the socket.
+    pub fn new(socket: &UdpSocket) -> io::Result<Offload> {
+        let state = UdpSocketState::new(socket.into())?;
+        let packets_max = state.max_gso_segments().into();
+        Ok(Offload { state, packets_max })
+    }
+
+    /// The number of packets that the kernel takes at once. It falls to 1 if the network card refuses to divide them.
+    pub fn packets_max(&self) -> usize {
+        self.packets_max.load(Relaxed)
+    }
+
+    /// Sends datagrams, and returns whether there was room. Those that the kernel refuses for another reason are lost, as on any
+    /// network.
+    pub fn send(&self, socket: &UdpSocket, transmit: &Transmit<'_>) -> bool {
+        let attempt = |transmit: &Transmit<'_>| self.state.try_send(socket.into(), transmit);
+        // The first error may be that of an earlier datagram.
+        let Err(error) = attempt(transmit).or_else(|_| attempt(transmit)) else {
+            return true;
+        };
+        let is_divided = |bytes: &usize| *bytes < transmit.contents.len();
+        if let Some(libc::EIO | libc::EINVAL) = error.raw_os_error()
+            && let Some(bytes) = transmit.segment_size.filter(is_divided)
+        {
+            let first = Transmit {
+                contents: &transmit.contents[..bytes],
+                segment_size: None,
+                ..*transmit
+            };
+            if attempt(&first).is_ok() && self.packets_max.swap(1, Relaxed) > 1 {
+                tracing::warn!(
+                    "the system refuses to send several packets at once, so they now leave one by one, which is slower: {error}"
+                );
+            }
+        }
+        error.kind() != io::ErrorKind::WouldBlock
+    }
+}
