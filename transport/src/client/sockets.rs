@@ -161,13 +161,12 @@ impl Sockets {
         self.all.iter().flatten().map(|socket| &socket.datagrams)
     }
 
-    /// Passes what has arrived to `take`, with the number of its socket, until it exceeds `bytes_max`.
+    /// Passes what has arrived to `take`, with the number of its socket, until that of each exceeds `bytes_max`.
     pub fn receive(
         &mut self,
         bytes_max: usize,
         mut take: impl FnMut(usize, Received),
     ) -> io::Result<()> {
-        let mut bytes = 0;
         self.is_unread = false;
         for (at, socket) in self.all.iter_mut().enumerate() {
             let Some(Socket {
@@ -178,24 +177,15 @@ impl Sockets {
             else {
                 continue;
             };
-            loop {
-                if bytes >= bytes_max {
-                    self.is_unread = true;
-                    return Ok(());
-                }
-                let received = readiness.try_io(Interest::READABLE, || {
-                    let more = datagrams.receive(|received| {
-                        bytes += received.bytes.len();
-                        take(at, received);
-                    })?;
-                    // What comes from now on makes the socket readable again.
-                    more.then_some(()).ok_or(io::ErrorKind::WouldBlock.into())
-                });
-                match received {
-                    Ok(()) => {}
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                    Err(error) => return Err(error),
-                }
+            let received = readiness.try_io(Interest::READABLE, || {
+                let more = datagrams.receive(bytes_max, |received| take(at, received))?;
+                // What comes from now on makes the socket readable again.
+                more.then_some(()).ok_or(io::ErrorKind::WouldBlock.into())
+            });
+            match received {
+                Ok(()) => self.is_unread = true,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(())

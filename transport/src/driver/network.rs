@@ -136,14 +136,9 @@ impl DirectNetwork {
         let now = Instant::now();
         self.turned_at = now;
         self.endpoint.begin(now);
-        let mut bytes = 0;
-        self.is_unread |= is_readable;
-        while self.is_unread && bytes < TURN_BYTES_MAX {
-            let endpoint = &mut self.endpoint;
-            self.is_unread = self.socket.receive(|received| {
-                bytes += received.bytes.len();
-                endpoint.receive(received);
-            })?;
+        if self.is_unread || is_readable {
+            let take = |received| self.endpoint.receive(received);
+            self.is_unread = self.socket.receive(TURN_BYTES_MAX, take)?;
         }
         for address in self.socket.take_refusals() {
             self.endpoint.refused(address);

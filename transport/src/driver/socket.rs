@@ -25,6 +25,8 @@ use crate::socket_counters::{SocketCounters, packets_in};
 pub const TRAIN_BYTES_MAX: usize = 64 * 1024;
 /// The number of such trains received with one system call.
 pub const TRAINS: usize = 16;
+/// A datagram, and a call that receives, count as at least so many bytes towards a limit. Empty ones take time as well.
+const DATAGRAM_BYTES_MIN: usize = 1_200;
 /// The number of events that may end a sleep, beside datagrams.
 pub const EVENTS: usize = 2;
 
@@ -111,8 +113,26 @@ impl DatagramSocket {
         self.offload.packets_max()
     }
 
-    /// Passes what has arrived to `take`. Returns whether there may be more.
-    pub fn receive(&mut self, mut take: impl FnMut(Received)) -> io::Result<bool> {
+    /// Passes what has arrived to `take`, until it exceeds `bytes_max`. Returns whether there may be more.
+    pub fn receive(
+        &mut self,
+        bytes_max: usize,
+        mut take: impl FnMut(Received),
+    ) -> io::Result<bool> {
+        let (mut bytes, mut more) = (0, true);
+        while more && bytes < bytes_max {
+            bytes += DATAGRAM_BYTES_MIN;
+            more = self.receive_once(|received| {
+                let datagrams = packets_in(received.bytes.len(), Some(received.datagram_bytes));
+                let least = datagrams.max(1) as usize * DATAGRAM_BYTES_MIN;
+                bytes += received.bytes.len().max(least);
+                take(received);
+            })?;
+        }
+        Ok(more)
+    }
+
+    fn receive_once(&mut self, mut take: impl FnMut(Received)) -> io::Result<bool> {
         let mut packets = 0;
         let count = |received: Received| {
             packets += packets_in(received.bytes.len(), Some(received.datagram_bytes));

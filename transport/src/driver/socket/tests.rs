@@ -56,7 +56,11 @@ fn arrivals(socket: &mut DatagramSocket, bytes: usize) -> Vec<Received> {
     while all.iter().map(|each| each.bytes.len()).sum::<usize>() < bytes {
         assert!(Instant::now() < until, "only {} have arrived", all.len());
         let woken = socket.sleep(PATIENCE, [None; EVENTS]).expect("it sleeps");
-        while woken.by_datagrams && socket.receive(|it| all.push(it)).expect("it is sound") {}
+        if woken.by_datagrams {
+            socket
+                .receive(usize::MAX, |it| all.push(it))
+                .expect("it is sound");
+        }
     }
     all
 }
@@ -207,6 +211,20 @@ fn more_datagrams_than_there_are_buffers_arrive_in_order() {
 }
 
 #[test]
+fn a_flood_of_empty_datagrams_is_received_in_parts() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut receiver, sender) = (bind(), listener());
+        for _ in 0..10 * TRAINS {
+            sender.send_to(&[], address(&receiver)).expect("room");
+        }
+        let mut taken = 0;
+        let more = receiver.receive(2 * TRAINS * DATAGRAM_BYTES_MIN, |_| taken += 1);
+        assert!(more.expect("it is sound"));
+        assert!((1..=3 * TRAINS).contains(&taken), "{taken}");
+    });
+}
+
+#[test]
 fn a_sleep_ends_with_an_event_that_is_watched_or_with_its_time() {
     both_ways("127.0.0.1:0", |bind| {
         let mut socket = bind();
@@ -266,7 +284,7 @@ fn a_port_without_a_process_is_named_and_costs_others_no_datagram() {
         }
         // Nothing else is sent that could fail because of it, so the report has to end a sleep.
         socket
-            .receive(|_| panic!("nobody answers"))
+            .receive(usize::MAX, |_| panic!("nobody answers"))
             .expect("it is sound");
         socket.take_refusals();
         send(&mut socket, to(gone_at, 4), b"gone");
@@ -276,10 +294,9 @@ fn a_port_without_a_process_is_named_and_costs_others_no_datagram() {
                 .expect("it sleeps")
                 .by_datagrams
         );
-        while socket
-            .receive(|_| panic!("nobody answers"))
-            .expect("it is sound")
-        {}
+        socket
+            .receive(usize::MAX, |_| panic!("nobody answers"))
+            .expect("it is sound");
         assert_eq!(socket.take_refusals(), [gone_at]);
     });
 }
