@@ -237,7 +237,7 @@ impl Lines {
             && alarm.key().0 <= self.now
         {
             let clients = alarm.remove();
-            clients.lock().wake_at = None;
+            clients.lock().alarm = None;
             self.attend(&clients);
         }
         while let Some(at) = self.connections.next_expired(self.now) {
@@ -301,12 +301,16 @@ impl Lines {
             return;
         };
         let mut core = clients.lock();
-        if core.wake_at.is_none_or(|wake_at| deadline < wake_at) {
-            core.wake_at = Some(deadline);
-            self.last_alarm += 1;
-            let key = (deadline, self.last_alarm);
-            self.alarms.insert(key, Arc::clone(clients));
+        if core.alarm.is_some_and(|(at, _)| at <= deadline) {
+            return;
         }
+        self.last_alarm += 1;
+        let alarm = (deadline, self.last_alarm);
+        // Each alarm that rings sets the next one, so a second one would never go away.
+        if let Some(later) = core.alarm.replace(alarm) {
+            self.alarms.remove(&later);
+        }
+        self.alarms.insert(alarm, Arc::clone(clients));
     }
 
     fn expire(&mut self, at: usize) {
@@ -386,5 +390,32 @@ impl Lines {
             let mtu = connection.quic.mtu();
             self.paths.learn(self.now, address.ip(), mtu);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use synod_engine::ids::ReplicaSet;
+
+    use super::*;
+    use crate::MTU_MIN;
+    use crate::client::search::Search;
+
+    #[test]
+    fn an_earlier_alarm_replaces_the_later_one() {
+        let (now, paths) = (
+            Instant::now(),
+            Paths::new(MTU_MIN, Arc::default(), |_| None),
+        );
+        let mut lines = Lines::new((paths, false, None), MTU_MIN, now);
+        let search = Search::new(ReplicaSet::first(3), 1);
+        let clients = Arc::new(Shared::new(search, Arc::default()));
+        let after = |ms| Some(now + Duration::from_millis(ms));
+        for ms in [500, 20, 300, 10] {
+            lines.schedule(&clients, after(ms));
+        }
+        assert_eq!((lines.deadline(), lines.alarms.len()), (after(10), 1));
     }
 }

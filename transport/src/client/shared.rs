@@ -67,8 +67,8 @@ pub struct Core {
     unsent: ReplicaSet,
     /// Whether the driving task has been told that there is something to do.
     is_listed: bool,
-    /// When the driving task looks at these clients again.
-    pub wake_at: Option<Instant>,
+    /// When the driving task looks at these clients again, and the number of that alarm.
+    pub alarm: Option<(Instant, u64)>,
 }
 
 impl Shared {
@@ -94,7 +94,7 @@ impl Shared {
                 blocked: Vec::new(),
                 unsent: ReplicaSet::EMPTY,
                 is_listed: false,
-                wake_at: None,
+                alarm: None,
             }),
             start: Instant::now(),
             orders,
