@@ -89,16 +89,16 @@ impl Turning {
             }
             // The deadlines move with every packet. Waking up too early once is cheaper than resetting the timer each
             // time.
-            if let Some(deadline) = self.deadline()
+            let deadline = self.deadline();
+            if let Some(deadline) = deadline
                 && (deadline < timer.deadline().into_std() || timer.is_elapsed())
             {
                 timer.as_mut().reset(deadline.into());
             }
-            let is_timed = !timer.is_elapsed();
             tokio::select! {
                 () = orders.news.notified() => {}
                 () = self.sockets.readable() => {}
-                () = &mut timer, if is_timed => {}
+                () = &mut timer, if deadline.is_some() => {}
             }
         }
     }

@@ -6,6 +6,7 @@ mod greedy;
 mod heavy;
 mod idle;
 mod restless;
+mod searching;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -58,6 +59,21 @@ fn identities() -> [Identity; 2] {
     })
 }
 
+fn calling(identity: Identity, mtu_max: u16) -> ClientConfig {
+    ClientConfig {
+        cluster: CLUSTER,
+        replicas: vec![(REPLICA, address(1).into())],
+        resolver: Resolver::default(),
+        identity,
+        deadline: Duration::from_secs(60),
+        reads: ReadMode::default(),
+        outstanding_max: 1,
+        request_bytes_max: super::REQUEST_BYTES_MAX,
+        mtu_max,
+        seed: 1,
+    }
+}
+
 /// One replica and the clients of one host.
 struct World {
     replica: Endpoint,
@@ -106,18 +122,7 @@ impl World {
         };
         let paths = Paths::new(mtu_max, Arc::default(), |_| None);
         let replica = Endpoint::new(&config, &counters, (paths, false, None), origin);
-        let calling = ClientConfig {
-            cluster: CLUSTER,
-            replicas: vec![(REPLICA, address(1).into())],
-            resolver: Resolver::default(),
-            identity: client,
-            deadline: Duration::from_secs(60),
-            reads: ReadMode::default(),
-            outstanding_max: 1,
-            request_bytes_max: super::REQUEST_BYTES_MAX,
-            mtu_max,
-            seed: 1,
-        };
+        let calling = calling(client, mtu_max);
         World {
             replica: replica.expect("it starts"),
             counters,
