@@ -292,6 +292,7 @@ impl Session {
             self.counters.timed_out += u64::from(count);
             self.events.push_back(Event::Unanswered { first, count });
         }
+        self.paused_until.take_if(|until| *until <= now);
         self.try_other_reader(now);
         if self.retry_at().is_some_and(|at| now >= at) {
             self.counters.retries += 1;

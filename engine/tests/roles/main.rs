@@ -7,6 +7,7 @@ mod admission;
 mod batch;
 mod cache;
 mod candidate;
+mod client;
 mod config;
 mod divergence;
 #[path = "../doubles/mod.rs"]

@@ -1,0 +1,58 @@
+//! A client whose replicas send it away.
+
+use bytes::Bytes;
+use synod_engine::client::{Session, SessionConfig};
+use synod_engine::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
+use synod_engine::wire::client::{ReadMode, Reason, Refused, ServerMessage};
+
+use super::ballot;
+
+const MS: u64 = 1_000_000;
+const TOKEN: u64 = 4;
+const ONE: Bytes = Bytes::from_static(b"\x01\0\0\0x");
+
+fn config(reads: ReadMode) -> SessionConfig {
+    SessionConfig {
+        replicas: ReplicaSet::first(5),
+        token: TOKEN,
+        reads,
+        outstanding_max: 10,
+        request_bytes_max: 1_000,
+        retry_after_ns: 500 * MS,
+        deadline_ns: 10_000 * MS,
+    }
+}
+
+/// Its caller may have no room for the query, and would then call it again and again.
+#[test]
+fn a_pause_that_is_over_is_no_deadline_even_while_a_query_waits() {
+    let (mut client, leader) = (Session::new(config(ReadMode::Quorum)), ReplicaId(1));
+    let (start, session) = (Time(0), SessionId(9));
+    client.on_connected(start, leader);
+    let (ballot, token) = (ballot(1, 1), TOKEN);
+    client.on_message(
+        start,
+        leader,
+        ServerMessage::Leader {
+            ballot,
+            leader: Some(leader),
+        },
+    );
+    client.on_message(start, leader, ServerMessage::Opened { token, session });
+    client.submit(start, ONE, 1).unwrap();
+    while client.poll(start).is_some() {}
+    let busy = Refused {
+        session,
+        expected: CommandNumber(1),
+        reason: Reason::Busy {
+            retry_after_us: 2_000,
+        },
+    };
+    client.on_message(start, leader, ServerMessage::Refused(busy));
+    client.query(start, ONE, 1).unwrap();
+    let now = client.deadline().unwrap();
+    assert_eq!(now, Time(2 * MS));
+    client.tick(now);
+    assert_eq!(client.wants_to_send(now), Some(leader));
+    assert!(client.deadline() > Some(now));
+}
