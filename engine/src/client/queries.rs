@@ -16,6 +16,8 @@ pub struct PendingQueries {
     paused_until: Option<Time>,
     /// The last time that answers came back, or when sending started, or starts again.
     waiting_since: Time,
+    /// Since when replicas have said that they are not current, and none has answered.
+    refused_since: Option<Time>,
 }
 
 impl PendingQueries {
@@ -26,6 +28,7 @@ impl PendingQueries {
             cursor: first,
             paused_until: None,
             waiting_since: Time::default(),
+            refused_since: None,
         }
     }
 
@@ -84,6 +87,7 @@ impl PendingQueries {
         answers.count -= seen;
         self.forget(end);
         self.wait_from(now);
+        self.refused_since = None;
         Some(answers)
     }
 
@@ -98,6 +102,14 @@ impl PendingQueries {
         // Whoever is impatient would otherwise turn to the next replica before this one was asked.
         self.waiting_since = now.plus(pause_ns);
         self.paused_until = Some(self.waiting_since);
+    }
+
+    /// A replica is not current. Returns true once in each `patience_ns` for which none has been.
+    pub fn on_not_current(&mut self, now: Time, patience_ns: u64) -> bool {
+        let is_over = |since: &mut Time| now.since(*since) >= patience_ns;
+        let is_lost = self.refused_since.take_if(is_over).is_some();
+        self.refused_since.get_or_insert(now);
+        is_lost
     }
 
     /// The next queries whose deadline has passed. They are given up.

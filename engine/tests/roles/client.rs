@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod_engine::client::{Session, SessionConfig};
 use synod_engine::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
-use synod_engine::wire::client::{ReadMode, Reason, Refused, ServerMessage};
+use synod_engine::wire::client::{ReadMode, Reason, Refused, ServerMessage, Unanswered};
 
 use super::ballot;
 
@@ -55,4 +55,28 @@ fn a_pause_that_is_over_is_no_deadline_even_while_a_query_waits() {
     client.tick(now);
     assert_eq!(client.wants_to_send(now), Some(leader));
     assert!(client.deadline() > Some(now));
+}
+
+/// A retry makes the client library call the replicas that it is not connected to.
+#[test]
+fn queries_that_a_minority_keeps_refusing_count_as_a_retry_as_silence_would() {
+    let mut client = Session::reader(config(ReadMode::Follower));
+    for replica in [1, 2] {
+        client.on_connected(Time(0), ReplicaId(replica));
+    }
+    let first = client.query(Time(0), ONE, 1).unwrap();
+    let retries = (0..=100).map(|nth| {
+        let now = Time(nth * 10 * MS);
+        client.tick(now);
+        let (asked, _) = client.poll(now).expect("the pause is over");
+        let (token, reason) = (TOKEN, Reason::NotCurrent);
+        let refusal = ServerMessage::Unanswered(Unanswered {
+            token,
+            first,
+            reason,
+        });
+        client.on_message(now, asked, refusal);
+        client.counters().retries
+    });
+    assert!(retries.eq((0..=100).map(|nth| nth / 50)));
 }

@@ -119,6 +119,9 @@ impl Session {
                 self.queries.on_busy(now, unanswered.first, pause_ns);
             }
             Reason::NotLeader | Reason::NotCurrent if self.config.reads.is_for_any_replica() => {
+                // All those that are connected may belong to a minority.
+                let is_lost = self.queries.on_not_current(now, self.config.retry_after_ns);
+                self.counters.retries += u64::from(is_lost);
                 self.ask_next(now);
                 self.queries.on_busy(now, unanswered.first, NOT_CURRENT_NS);
             }
