@@ -117,12 +117,14 @@ impl Search {
 
     /// Nothing has come back for a while, so all others are asked once who leads now. Returns whether this is news.
     pub fn lose(&mut self) -> bool {
-        if !self.searches || !self.unheard.is_empty() {
+        // One that knows of no leader may be connected and never say anything.
+        let is_away = |each: &ReplicaId| !self.up.contains(*each);
+        if !self.searches || self.unheard.iter().any(|each| is_away(&each)) {
             return false;
         }
-        let others = self.replicas.iter();
-        self.unheard = others.filter(|each| !self.up.contains(*each)).collect();
-        !self.unheard.is_empty()
+        let (before, away) = (self.unheard, self.replicas.iter().filter(is_away));
+        self.unheard = before.iter().chain(away).collect();
+        self.unheard != before
     }
 
     /// Something has come back. Returns whether nobody needs to be asked any more because of that.
@@ -307,6 +309,22 @@ mod tests {
         assert_eq!(search.sought().len(), 2);
         // Somebody else searches for those who don't.
         assert!(!Search::new(ReplicaSet::first(5), 3).lose());
+    }
+
+    /// One that has just started announces nothing.
+    #[test]
+    fn one_that_says_nothing_does_not_keep_the_others_from_being_asked_again() {
+        let mut search = search();
+        search.connected(ReplicaId(1));
+        assert!(search.lose());
+        search.connected(ReplicaId(2));
+        for away in 3..=5 {
+            assert!(!search.lose());
+            search.failed(ReplicaId(away));
+        }
+        assert_eq!(search.sought(), set(&[1, 2]));
+        assert!(search.lose());
+        assert_eq!(search.sought(), ReplicaSet::first(5));
     }
 
     #[test]
