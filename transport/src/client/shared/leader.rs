@@ -25,9 +25,12 @@ impl Shared {
         self.lock().sought.subscribe()
     }
 
-    /// Begins to search for the leader, and tells the other connections of this process.
+    /// Begins to search for the leader, and tells the other connections of this process. A search that is under way is not disturbed.
     pub fn search(self: &Arc<Shared>) {
         self.change(|core| {
+            if core.search.searches() {
+                return;
+            }
             core.search.begin();
             core.seek();
             // Until now, somebody else would have told.

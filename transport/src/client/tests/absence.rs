@@ -125,6 +125,25 @@ async fn only_those_who_search_look_whether_a_replica_is_back() {
     assert!(process.clients[2].1 <= 2 + 2 * ATTEMPTS / 5);
 }
 
+#[tokio::test]
+async fn connections_that_leave_do_not_interrupt_the_one_that_searches() {
+    let mut process = Process::new(2);
+    for (clients, _) in &process.clients {
+        process.orders.siblings.join(clients);
+    }
+    process.until_called(0, 1).await;
+    let searching = &process.clients[0].0;
+    let under_way = loop {
+        let mut calls = process.calls().await.into_iter();
+        if let Some(call) = calls.find(|call| Arc::ptr_eq(&call.to.clients, searching)) {
+            break call;
+        }
+    };
+    process.orders.siblings.leave(&process.clients[1].0);
+    process.calls().await;
+    assert!(!under_way.answered.is_closed());
+}
+
 /// Ten thousand that all began at once took longer than their commands may wait, and so did ten thousand that all asked a closed port.
 #[tokio::test]
 async fn many_connections_of_a_process_take_turns() {
