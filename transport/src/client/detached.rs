@@ -172,6 +172,12 @@ impl DetachedClients {
 
 #[cfg(test)]
 impl DetachedClients {
+    /// This client gives its call up, and the driving task has not heard of that yet.
+    pub fn give_up(&mut self, at: usize, until: Instant) {
+        self.callers[at].stage = Stage::Resting { until };
+        self.orders.take(&mut Waiting::default());
+    }
+
     /// This client calls once more. Its former connection lasts as long as what this returns.
     pub fn call_beside(&mut self, at: usize) -> Calling {
         let caller = &mut self.callers[at];

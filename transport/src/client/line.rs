@@ -188,8 +188,11 @@ impl Line {
         };
         out.kind_max = self.local.version.kind_max(Role::Client);
         self.clients.connected(self.replica, at, out);
-        // Whoever has given up closes the connection.
-        let _ = answered.send(Ok(()));
+        // Whoever gives up from now on finds the connection in use, and tells the clients.
+        if answered.send(Ok(())).is_err() {
+            self.clients.left(self.replica);
+            return Err(End::Withdrawn);
+        }
         self.stage = Stage::Up {
             at,
             ended,

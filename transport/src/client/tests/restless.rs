@@ -198,3 +198,22 @@ fn a_former_connection_takes_no_requests_from_the_one_that_is_used() {
         assert!(world.now <= until, "the request of round {round} is lost");
     }
 }
+
+/// Another thread may give it up in the very turn in which it is answered.
+#[test]
+fn a_call_that_was_given_up_is_not_used() {
+    let (mut world, until) = (World::new(1, Duration::from_micros(50)), 100 * HANDSHAKE);
+    world.turn_of_clients();
+    world.clients.give_up(0, world.origin + 2 * until);
+    world.run_until(|world| world.now >= until);
+    assert_eq!(world.counters.gateway_accepted.get(), 1);
+    assert!(
+        world
+            .clients
+            .clients(0)
+            .lock()
+            .replica(REPLICA)
+            .up
+            .is_none()
+    );
+}
