@@ -478,10 +478,11 @@ impl Core {
         by_leader || configured.all(ReplicaState::refuses)
     }
 
-    /// Whether every replica refuses these clients, at least one of them for a lasting reason.
+    /// Whether every replica that these clients would try has failed them, at least one of them for a lasting reason.
     pub fn is_refused_for_good(&self) -> bool {
-        let configured = || self.replicas.iter().filter(|state| state.configured);
-        configured().all(|state| state.up.is_none())
-            && configured().any(ReplicaState::refuses_for_good)
+        let has_failed = |id: ReplicaId| self.replicas[usize::from(id.0)].failure.is_some();
+        self.replicas.iter().all(|state| state.up.is_none())
+            && self.replicas.iter().any(ReplicaState::refuses_for_good)
+            && self.search.sought().iter().all(has_failed)
     }
 }
