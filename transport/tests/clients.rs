@@ -1,5 +1,6 @@
 //! Gateway and client library over real UDP, against a state machine that gives commands back.
 
+mod dropped;
 mod learned;
 mod sought;
 
@@ -31,6 +32,7 @@ struct Switches {
     accepted: AtomicU64,
     resumed: AtomicU64,
     gone: AtomicU64,
+    closed: AtomicU64,
 }
 
 /// The least that behaves like a replicated session table.
@@ -130,7 +132,10 @@ impl Echo {
                 let slot = Slot::ZERO;
                 ServerMessage::Held { session, end, slot }.encode()
             }
-            ClientMessage::Close { session } => ServerMessage::Closed { session }.encode(),
+            ClientMessage::Close { session } => {
+                self.switches.closed.fetch_add(1, Ordering::Relaxed);
+                ServerMessage::Closed { session }.encode()
+            }
             ClientMessage::Status => ServerMessage::StatusReply(status()).encode(),
         };
         self.network.reply(client, reply);

@@ -411,7 +411,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        self.shared().lock().leave(self.at);
+        self.shared().change(|core| core.leave(self.at));
     }
 }
 

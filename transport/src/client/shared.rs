@@ -242,7 +242,7 @@ impl Core {
         at
     }
 
-    /// Forgets a client. Its session remains open until it is evicted, unless it was closed.
+    /// Forgets a client. The leader evicts no session whose connection lasts, so it is asked once to close one that is still open.
     pub fn leave(&mut self, at: usize) {
         let member = self.members[at].take().expect("a client leaves once");
         self.by_token.remove(&member.token);
@@ -252,6 +252,17 @@ impl Core {
         if let Some(wake_at) = member.wake_at {
             self.timers.remove(&(wake_at, at));
         }
+        let are_shared = self.members.iter().any(Option::is_some);
+        if let (Some(session), Some(leader)) = (member.session.id(), member.session.leader())
+            && are_shared
+        {
+            self.close(leader, session);
+        }
+    }
+
+    fn close(&mut self, leader: ReplicaId, session: SessionId) {
+        let (head, body) = (ClientMessage::Close { session }.encode(), Bytes::new());
+        self.push(leader, &Frame { head, body });
     }
 
     /// The client with this number, which has not left.
@@ -340,9 +351,7 @@ impl Core {
             self.by_session.insert(session, at);
         } else {
             // A repeated request has opened a second one, which nobody uses.
-            let head = ClientMessage::Close { session }.encode();
-            let body = Bytes::new();
-            self.push(from, &Frame { head, body });
+            self.close(from, session);
         }
     }
 
