@@ -260,6 +260,9 @@ pub struct SimulateArguments {
     /// Go on after a failed seed, and list all that failed
     #[arg(long, conflicts_with = "seed")]
     pub keep_going: bool,
+    /// Only seeds in which replicas talk through the production QUIC, which is one in twenty. The others don't count
+    #[arg(long, conflicts_with_all = ["seed", "partial_partitions"])]
+    pub only_datagrams: bool,
     /// Instead, measure how long a cluster under load makes no progress in each of the three partial partitions
     #[arg(long, conflicts_with_all = ["seed", "replicas", "virtual_seconds", "faults", "keep_going", "markdown"])]
     pub partial_partitions: bool,

@@ -28,6 +28,7 @@ pub fn run(arguments: &SimulateArguments) -> ExitCode {
         faults: arguments.faults,
         jobs: usize::from(arguments.jobs),
         keep_going: arguments.keep_going,
+        only_datagrams: arguments.only_datagrams,
         json: arguments.json,
         markdown: arguments.markdown,
         commit: Build::current().commit.to_owned(),

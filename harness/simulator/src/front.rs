@@ -35,6 +35,8 @@ pub struct Request {
     pub jobs: usize,
     /// Continue after a failure, and report all of them.
     pub keep_going: bool,
+    /// Run only seeds whose links carry datagrams.
+    pub only_datagrams: bool,
     pub json: bool,
     /// Print a page for `docs/`, without anything that depends on the machine.
     pub markdown: bool,
@@ -56,6 +58,7 @@ impl Default for Request {
             faults: FaultSet::ALL,
             jobs: 2,
             keep_going: false,
+            only_datagrams: false,
             json: false,
             markdown: false,
             commit: "unknown".to_string(),
@@ -83,6 +86,7 @@ impl Request {
                 "--jobs" => request.jobs = number()?.max(1) as usize,
                 "--trace" => request.trace = true,
                 "--keep-going" => request.keep_going = true,
+                "--only-datagrams" => request.only_datagrams = true,
                 "--markdown" => request.markdown = true,
                 "--json" => request.json = true,
                 "--partial-partitions" => request.partial_partitions = true,
@@ -126,6 +130,9 @@ impl Request {
         }
         if self.keep_going {
             command.push_str(" --keep-going");
+        }
+        if self.only_datagrams {
+            command.push_str(" --only-datagrams");
         }
         command + &self.shape(self.faults)
     }
@@ -253,6 +260,7 @@ fn run_sweep(request: &Request, out: &mut dyn Write, note: &dyn Fn(&str)) -> io:
         bounds: request.bounds(),
         jobs: request.jobs,
         keep_going: request.keep_going,
+        only_datagrams: request.only_datagrams,
     };
     let mut progress = Progress::new(request.seeds, note);
     let (summary, failed) = sweep(&search, Honest, |summary, failed| {

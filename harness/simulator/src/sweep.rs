@@ -1,8 +1,8 @@
 //! Many seeds on several threads, until all are done or one fails.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use crate::checker::{PANIC, Violation};
@@ -30,6 +30,25 @@ pub struct Sweep {
     pub jobs: usize,
     /// Whether a failure ends it.
     pub keep_going: bool,
+    /// Seeds whose links carry frames are passed over, and don't count.
+    pub only_datagrams: bool,
+}
+
+impl Sweep {
+    /// The seeds that it runs.
+    pub fn chosen_seeds(&self) -> impl Iterator<Item = u64> + use<> {
+        let Sweep {
+            first_seed,
+            only_datagrams,
+            ..
+        } = *self;
+        let bounds = self.bounds.clone();
+        let all = (0..).map(move |index| first_seed.wrapping_add(index));
+        all.filter(move |seed| {
+            !only_datagrams || Plan::draw(*seed, &bounds).datagram_bytes.is_some()
+        })
+        .take(self.seeds as usize)
+    }
 }
 
 /// What the seeds that passed so far gave together.
@@ -89,7 +108,7 @@ pub fn sweep<S: Seams + Clone + Send>(
     let worker = Worker {
         sweep: sweep.clone(),
         seams,
-        next: Arc::new(AtomicU64::new(0)),
+        next: Arc::new(Mutex::new(sweep.chosen_seeds())),
         stop: Arc::new(AtomicBool::new(false)),
         outcomes,
     };
@@ -129,7 +148,7 @@ pub fn sweep<S: Seams + Clone + Send>(
 struct Worker<S> {
     sweep: Sweep,
     seams: S,
-    next: Arc<AtomicU64>,
+    next: Arc<Mutex<dyn Iterator<Item = u64> + Send>>,
     stop: Arc<AtomicBool>,
     outcomes: SyncSender<Done>,
 }
@@ -142,11 +161,8 @@ impl<S: Seams + Clone + Send> Worker<S> {
 
     fn work(&self) {
         while !self.stop.load(Ordering::Relaxed) {
-            let index = self.next.fetch_add(1, Ordering::Relaxed);
-            if index >= self.sweep.seeds {
-                return;
-            }
-            if !self.run_one(self.sweep.first_seed.wrapping_add(index)) {
+            let next = self.next.lock().expect("no plan panics").next();
+            if !next.is_some_and(|seed| self.run_one(seed)) {
                 return;
             }
         }

@@ -72,7 +72,18 @@ fn search(seeds: u64, virtual_seconds: u64) -> Sweep {
         bounds,
         jobs: 2,
         keep_going: true,
+        only_datagrams: false,
     }
+}
+
+#[test]
+fn a_sweep_of_datagrams_has_the_same_seeds_as_a_longer_one_of_all() {
+    let (all, mut few) = (search(1_000, 1), search(10, 1));
+    few.only_datagrams = true;
+    let has_datagrams = |seed: &u64| Plan::draw(*seed, &all.bounds).datagram_bytes.is_some();
+    let expected: Vec<u64> = all.chosen_seeds().filter(has_datagrams).take(10).collect();
+    assert_eq!(few.chosen_seeds().collect::<Vec<_>>(), expected);
+    assert!(all.chosen_seeds().eq(1..=1_000));
 }
 
 /// Runs all of them; failures say how to see them again.
