@@ -254,8 +254,14 @@ impl Programs {
         }
     }
 
-    /// The tests of a package that fail with these switches, by their last names.
-    fn failing(&self, package: &str, switches: &str) -> BTreeSet<String> {
+    /// The tests of a package that fail with these switches, by their last names. No further program runs once one `suffices`, for
+    /// it may hang.
+    fn failing(
+        &self,
+        package: &str,
+        switches: &str,
+        suffices: impl Fn(&str) -> bool,
+    ) -> BTreeSet<String> {
         let mut failing = BTreeSet::new();
         for target in self.tests[package] {
             let program = self.test_program(target);
@@ -271,16 +277,29 @@ impl Programs {
             if !output.status.success() && failing.len() == before {
                 failing.insert(format!("{target} does not end"));
             }
+            if failing.iter().any(|name| suffices(name)) {
+                break;
+            }
         }
         failing
     }
 
-    /// The tests of a package that fail with this bug and pass without it.
-    fn noticed_by(&self, number: usize, package: &'static str) -> BTreeSet<String> {
-        let mut failing = self.failing(package, &number.to_string());
-        let mut control = self.failing.lock().expect("no hunter panics");
-        let control = control.entry(package);
-        let control = control.or_insert_with(|| self.failing(package, ""));
+    /// Tests of a package that fail with this bug and pass without it, until the `expected` one has, or any if none is expected.
+    fn noticed_by(
+        &self,
+        number: usize,
+        package: &'static str,
+        expected: Option<&str>,
+    ) -> BTreeSet<String> {
+        let control = {
+            let mut known = self.failing.lock().expect("no hunter panics");
+            let control = known.entry(package);
+            control
+                .or_insert_with(|| self.failing(package, "", |_| false))
+                .clone()
+        };
+        let suffices = |name: &str| !control.contains(name) && expected.is_none_or(|it| it == name);
+        let mut failing = self.failing(package, &number.to_string(), suffices);
         failing.retain(|name| !control.contains(name));
         failing
     }
@@ -299,7 +318,7 @@ impl Programs {
             let folder = package.trim_start_matches("synod-");
             file.starts_with(&format!("{folder}/"))
         })?;
-        let test = self.noticed_by(number, package).pop_first()?;
+        let test = self.noticed_by(number, package, None).pop_first()?;
         Some(Verdict::FoundOtherwise {
             by: format!("`{test}`"),
             seed: None,
@@ -308,7 +327,7 @@ impl Programs {
     }
 
     fn by_tests(&self, number: usize, package: &'static str, expected: &str) -> Verdict {
-        let mut failing = self.noticed_by(number, package);
+        let mut failing = self.noticed_by(number, package, Some(expected));
         if failing.contains(expected) {
             return Verdict::FoundByTest;
         }
