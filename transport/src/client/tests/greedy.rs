@@ -37,15 +37,14 @@ fn a_backlog_of_tiny_frames_is_read_in_several_turns_without_a_pause() {
             assert!(core.order(REPLICA, &ClientMessage::Status).is_some());
         });
     }
-    let is_back_at = world.now + Duration::from_millis(50);
-    world.busy_until = is_back_at;
+    world.busy_until = world.now + Duration::from_millis(50);
     let (mut read, mut most) = (0, 0);
     world.run_until(|world| {
         let before = std::mem::replace(&mut read, world.counters.client_received.frames.get());
         most = most.max(read - before);
-        read == (CLIENTS * FRAMES) as u64
+        let is_done = read == (CLIENTS * FRAMES) as u64;
+        assert!(is_done || read == 0 || world.replica.has_input());
+        is_done
     });
     assert!((100_000..150_000).contains(&most), "{most} in one turn");
-    let took = world.now - is_back_at;
-    assert!(took < Duration::from_millis(1), "{took:?}");
 }
