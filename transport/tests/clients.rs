@@ -32,7 +32,7 @@ struct Switches {
     accepted: AtomicU64,
     resumed: AtomicU64,
     gone: AtomicU64,
-    closed: AtomicU64,
+    closes: dropped::Closes,
 }
 
 /// The least that behaves like a replicated session table.
@@ -132,10 +132,7 @@ impl Echo {
                 let slot = Slot::ZERO;
                 ServerMessage::Held { session, end, slot }.encode()
             }
-            ClientMessage::Close { session } => {
-                self.switches.closed.fetch_add(1, Ordering::Relaxed);
-                ServerMessage::Closed { session }.encode()
-            }
+            ClientMessage::Close { session } => self.switches.closes.answer(session),
             ClientMessage::Status => ServerMessage::StatusReply(status()).encode(),
         };
         self.network.reply(client, reply);

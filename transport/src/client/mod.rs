@@ -411,7 +411,8 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        self.shared().change(|core| core.leave(self.at));
+        let are_kept = Arc::strong_count(&self.connections) > 1;
+        self.shared().change(|core| core.leave(self.at, are_kept));
     }
 }
 

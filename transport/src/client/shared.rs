@@ -3,6 +3,7 @@
 //! Whatever happens to a client puts it on a list, and everything on the list is dealt with at once: the requests of many
 //! clients go to a replica with one wake-up, and its replies to them come back the same way.
 
+mod departures;
 mod footprint;
 mod leader;
 mod learned;
@@ -57,6 +58,8 @@ pub struct Core {
     members: Vec<Option<Box<Member>>>,
     by_session: IdMap<SessionId, usize>,
     by_token: HashMap<u64, usize>,
+    /// Sessions that nobody uses, and that the leader could not close when it was asked to.
+    unclosed: BTreeSet<SessionId>,
     /// When to look at a client again. It may turn out that this was too early.
     timers: BTreeSet<(Time, usize)>,
     /// Clients to which something has happened.
@@ -89,6 +92,7 @@ impl Shared {
                 members: Vec::new(),
                 by_session: IdMap::default(),
                 by_token: HashMap::new(),
+                unclosed: BTreeSet::new(),
                 timers: BTreeSet::new(),
                 pending: Vec::new(),
                 blocked: Vec::new(),
@@ -242,29 +246,6 @@ impl Core {
         at
     }
 
-    /// Forgets a client. The leader evicts no session whose connection lasts, so it is asked once to close one that is still open.
-    pub fn leave(&mut self, at: usize) {
-        let member = self.members[at].take().expect("a client leaves once");
-        self.by_token.remove(&member.token);
-        if let Some(opened) = member.opened {
-            self.by_session.remove(&opened);
-        }
-        if let Some(wake_at) = member.wake_at {
-            self.timers.remove(&(wake_at, at));
-        }
-        let are_shared = self.members.iter().any(Option::is_some);
-        if let (Some(session), Some(leader)) = (member.session.id(), member.session.leader())
-            && are_shared
-        {
-            self.close(leader, session);
-        }
-    }
-
-    fn close(&mut self, leader: ReplicaId, session: SessionId) {
-        let (head, body) = (ClientMessage::Close { session }.encode(), Bytes::new());
-        self.push(leader, &Frame { head, body });
-    }
-
     /// The client with this number, which has not left.
     pub fn member(&mut self, at: usize) -> &mut Member {
         let member = self.members[at].as_deref_mut();
@@ -318,7 +299,10 @@ impl Core {
                 let at = self.by_token.get(token).copied();
                 return self.tell(now, from, at, message);
             }
-            ServerMessage::Refused(refused) => refused.session,
+            ServerMessage::Refused(refused) => {
+                self.note_refusal(refused);
+                refused.session
+            }
             ServerMessage::Replies(replies) => {
                 if self.search.find() {
                     self.seek();
@@ -353,6 +337,7 @@ impl Core {
             // A repeated request has opened a second one, which nobody uses.
             self.close(from, session);
         }
+        self.close_again(from);
     }
 
     /// Lets the sessions handle their timeouts.

@@ -1,0 +1,51 @@
+//! Clients that leave, and their sessions. A leader evicts none whose connection is up, so on connections that last they have to be closed.
+
+use bytes::Bytes;
+use synod_engine::ids::{ReplicaId, SessionId};
+use synod_engine::sessions::SESSIONS_MAX;
+use synod_engine::wire::Frame;
+use synod_engine::wire::client::{ClientMessage, Reason, Refused};
+
+use super::Core;
+
+impl Core {
+    /// Forgets a client. If the connections `are_kept` by others, its session is closed.
+    pub fn leave(&mut self, at: usize, are_kept: bool) {
+        let member = self.members[at].take().expect("a client leaves once");
+        self.by_token.remove(&member.token);
+        if let Some(wake_at) = member.wake_at {
+            self.timers.remove(&(wake_at, at));
+        }
+        let Some(session) = member.opened else {
+            return;
+        };
+        self.by_session.remove(&session);
+        // One that has failed here may still be open there.
+        let is_open = member.session.id().is_some() || member.failed.is_some();
+        if let Some((_, leader)) = self.search.leader().filter(|_| is_open && are_kept) {
+            self.close(leader, session);
+        }
+    }
+
+    pub(super) fn close(&mut self, leader: ReplicaId, session: SessionId) {
+        let (head, body) = (ClientMessage::Close { session }.encode(), Bytes::new());
+        self.push(leader, &Frame { head, body });
+    }
+
+    /// What is refused for a session that nobody uses may have been the request to close it.
+    pub(super) fn note_refusal(&mut self, refused: &Refused) {
+        if matches!(refused.reason, Reason::Busy { .. } | Reason::NotLeader)
+            && !self.by_session.contains_key(&refused.session)
+            && self.unclosed.len() < SESSIONS_MAX
+        {
+            self.unclosed.insert(refused.session);
+        }
+    }
+
+    /// This leader has just opened a session. So it has room, and without that the unused ones would not become more.
+    pub(super) fn close_again(&mut self, leader: ReplicaId) {
+        for session in std::mem::take(&mut self.unclosed) {
+            self.close(leader, session);
+        }
+    }
+}
