@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_engine::client::Session;
 use synod_engine::ids::{IdMap, REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::wire::Frame;
 use synod_engine::wire::client::{
@@ -320,9 +321,17 @@ impl Core {
     /// A message for a client that has left is ignored.
     fn tell(&mut self, now: Time, from: ReplicaId, at: Option<usize>, message: ServerMessage) {
         if let Some(at) = at {
-            self.member(at).session.on_message(now, from, message);
-            self.note(at);
+            self.step(at, |session| session.on_message(now, from, message));
         }
+    }
+
+    /// If a session has to try again after this, the leader may be elsewhere.
+    fn step(&mut self, at: usize, step: impl FnOnce(&mut Session)) {
+        let session = &mut self.member(at).session;
+        let retries = session.counters().retries;
+        step(session);
+        self.news.is_lost |= session.counters().retries > retries;
+        self.note(at);
     }
 
     fn opened(&mut self, now: Time, from: ReplicaId, token: u64, session: SessionId) {
@@ -346,12 +355,8 @@ impl Core {
             && wake_at <= now
         {
             self.timers.pop_first();
-            let member = self.member(at);
-            member.wake_at = None;
-            let retries = member.session.counters().retries;
-            member.session.tick(now);
-            self.news.is_lost |= member.session.counters().retries > retries;
-            self.note(at);
+            self.member(at).wake_at = None;
+            self.step(at, |session| session.tick(now));
         }
     }
 

@@ -1,13 +1,19 @@
-//! Clients among three replicas, none of which exists.
+//! Clients among several replicas, none of which exists.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_engine::ids::{Ballot, ReplicaSet};
+use bytes::Bytes;
+use synod_engine::client::{Session, SessionConfig};
+use synod_engine::ids::{Ballot, ReplicaId, ReplicaSet, Time};
+use synod_engine::wire::client::{ReadMode, Reason, ServerMessage, Unanswered};
 
 use super::{MTU_MIN, REPLICA, Search, Shared, calling, identities};
+use crate::client::member::Member;
 use crate::client::network::ClientNetwork;
+use crate::client::orders::Orders;
 use crate::client::refusal::Refusal;
+use crate::driver::streams::OutStream;
 
 /// The time for a spare connection has long come when the task learns that one is missing, and nothing else wakes it.
 #[tokio::test]
@@ -39,4 +45,43 @@ fn clients_are_refused_for_good_only_when_nobody_is_left_to_try() {
         clients.lock().is_refused_for_good()
     });
     assert!(verdicts.eq([false, false, true]));
+}
+
+#[test]
+fn queries_that_a_minority_keeps_refusing_have_the_others_called() {
+    let (orders, all, token) = (Arc::new(Orders::default()), ReplicaSet::first(5), 4);
+    let clients = Arc::new(Shared::new(Search::new(all, 0), Arc::clone(&orders)));
+    orders.siblings.join(&clients);
+    let id = quinn_proto::StreamId::new(quinn_proto::Side::Client, quinn_proto::Dir::Bi, 0);
+    for replica in [1, 2] {
+        clients.connected(
+            ReplicaId(replica),
+            replica.into(),
+            OutStream::new(id, 1_000, None),
+        );
+    }
+    let mut reader = Session::reader(SessionConfig {
+        replicas: all,
+        token,
+        reads: ReadMode::Follower,
+        outstanding_max: 1,
+        request_bytes_max: 1_000,
+        retry_after_ns: 0,
+        deadline_ns: u64::MAX / 2,
+    });
+    let first = reader
+        .query(Time(0), Bytes::from_static(&[0; 4]), 1)
+        .unwrap();
+    clients.join(Member::new(reader, token));
+    assert_eq!(clients.lock().search.sought().len(), 2);
+    for replica in [1, 2, 1, 2] {
+        let reason = Reason::NotCurrent;
+        let refusal = ServerMessage::Unanswered(Unanswered {
+            token,
+            first,
+            reason,
+        });
+        clients.received(ReplicaId(replica), &mut vec![refusal], |_| {});
+    }
+    assert_eq!(clients.lock().search.sought(), all);
 }
