@@ -294,6 +294,7 @@ impl Gateway {
             // Nothing is lost here.
             Pushed::Full | Pushed::Closed => return Err("refusals are not read".to_owned()),
         }
+        self.relieve(&mut self.lock());
         Ok(())
     }
 

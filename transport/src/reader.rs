@@ -12,7 +12,7 @@ use crate::total::Total;
 /// The number of chunks read each time the connection is locked. A chunk comes from at most one packet.
 const CHUNKS_PER_READ: usize = 32;
 /// After so many frames, other tasks get a turn. A window holds hundreds of thousands, and reading never has to wait for those.
-const FRAMES_IN_A_ROW_MAX: usize = 1_024;
+const FRAMES_IN_A_ROW_MAX: usize = 128;
 
 pub struct FrameReader {
     stream: RecvStream,
