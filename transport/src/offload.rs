@@ -9,10 +9,13 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use quinn::udp::{Transmit, UdpSocketState};
 
+use crate::rate_limited_log::RateLimitedLog;
+
 #[derive(Debug)]
 pub struct Offload {
     pub state: UdpSocketState,
     packets_max: AtomicUsize,
+    log: RateLimitedLog,
 }
 
 impl Offload {
@@ -20,7 +23,12 @@ impl Offload {
     pub fn new(socket: &UdpSocket) -> io::Result<Offload> {
         let state = UdpSocketState::new(socket.into())?;
         let packets_max = state.max_gso_segments().into();
-        Ok(Offload { state, packets_max })
+        let log = RateLimitedLog::rare();
+        Ok(Offload {
+            state,
+            packets_max,
+            log,
+        })
     }
 
     /// The number of packets that the kernel takes at once. It falls to 1 if the network card refuses to divide them.
@@ -36,21 +44,37 @@ impl Offload {
         let Err(error) = attempt(transmit).or_else(|_| attempt(transmit)) else {
             return true;
         };
-        let is_divided = |bytes: &usize| *bytes < transmit.contents.len();
-        if let Some(libc::EIO | libc::EINVAL) = error.raw_os_error()
-            && let Some(bytes) = transmit.segment_size.filter(is_divided)
-        {
-            let first = Transmit {
-                contents: &transmit.contents[..bytes],
-                segment_size: None,
-                ..*transmit
-            };
-            if attempt(&first).is_ok() && self.packets_max.swap(1, Relaxed) > 1 {
-                tracing::warn!(
+        match error.raw_os_error() {
+            Some(libc::EAGAIN) => return false,
+            // Probes find the size of packets that way, and closed ports are reported elsewhere.
+            Some(libc::EMSGSIZE | libc::ECONNREFUSED) => {}
+            Some(libc::EIO | libc::EINVAL)
+                if first_of(transmit).is_some_and(|first| attempt(&first).is_ok()) =>
+            {
+                self.packets_max.store(1, Relaxed);
+                self.log.warn(format!(
                     "the system refuses to send several packets at once, so they now leave one by one, which is slower: {error}"
-                );
+                ));
+            }
+            _ => {
+                let to = transmit.destination;
+                self.log.warn(format!(
+                    "the system refuses to send a datagram to {to}: {error}"
+                ));
             }
         }
-        error.kind() != io::ErrorKind::WouldBlock
+        true
     }
+}
+
+/// The first datagram of a train, if it has several.
+fn first_of<'a>(train: &Transmit<'a>) -> Option<Transmit<'a>> {
+    let bytes = train
+        .segment_size
+        .filter(|bytes| *bytes < train.contents.len())?;
+    Some(Transmit {
+        contents: &train.contents[..bytes],
+        segment_size: None,
+        ..*train
+    })
 }

@@ -19,12 +19,13 @@ const STRANGERS_LINE_AFTER: Duration = Duration::from_secs(10);
 const WORDS_MAX: usize = 160;
 
 /// The messages about one subject.
+#[derive(Debug)]
 pub struct RateLimitedLog {
     said: Mutex<History>,
     line_after: Duration,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct History {
     /// Recent messages with their times, the latest last.
     texts: VecDeque<(Instant, String)>,
