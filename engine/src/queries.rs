@@ -29,7 +29,7 @@ pub const QUERY_COST_BYTES: usize = 32;
 /// Queries answered in one turn, which takes about a millisecond. The others wait for the next one, and heartbeats leave in
 /// between.
 pub const QUERIES_PER_TURN_MAX: u32 = 8_192;
-/// The same limit in bytes of replies. The last reply may exceed it.
+/// The same limit in bytes of queries and replies, including those that were dropped. The last frame may exceed it.
 pub const ANSWER_BYTES_PER_TURN_MAX: usize = REPLIES_BYTES_MAX;
 /// Retry delay, in microseconds, when too many queries wait.
 const RETRY_US: u32 = 2_000;
@@ -205,7 +205,8 @@ impl QueryQueue {
             let (before, mode) = (front.queries.count, front.queries.mode);
             let (count_max, through) = (left.count, state.applied());
             let buffer = &mut self.buffer;
-            let frame = answer_first(&mut front.queries, count_max, state, through, buffer);
+            let (frame, bytes) =
+                answer_first(&mut front.queries, count_max, state, through, buffer);
             let (client, rest) = (front.client, front.queries.count);
             if rest == 0 {
                 self.bytes -= front.bytes;
@@ -217,7 +218,7 @@ impl QueryQueue {
                 ReadMode::Stale => u64::from(answered),
                 ReadMode::Quorum | ReadMode::Lease | ReadMode::Follower => 0,
             };
-            left.take(answered, frame.len());
+            left.take(answered, bytes);
             send(client, frame);
         }
     }
@@ -246,11 +247,12 @@ impl QueryQueue {
                 let before = run.queries.count;
                 let (count_max, through) = (left.count.min(before - end), open.through());
                 let buffer = &mut self.buffer;
-                let frame = answer_first(&mut run.queries, count_max, state, through, buffer);
+                let (frame, bytes) =
+                    answer_first(&mut run.queries, count_max, state, through, buffer);
                 let answered = before - run.queries.count;
                 self.counters.answered += u64::from(answered);
                 self.counters.early += u64::from(answered);
-                left.take(answered, frame.len());
+                left.take(answered, bytes);
                 send(run.client, frame);
             }
             if run.queries.count > end {
@@ -335,17 +337,18 @@ fn pop_if<T>(queue: &mut VecDeque<T>, property: impl FnOnce(&T) -> bool) -> Opti
 }
 
 /// Answers the first queries of a run and removes them: at least one, at most `count_max`, and otherwise as many as have
-/// room in one frame. Only the reply to a single query can be too long, and is then empty.
+/// room in one frame. Only the reply to a single query can be too long, and is then empty. Returns the frame, and how many
+/// bytes were read and written for it.
 fn answer_first<M: StateMachine>(
     queries: &mut Queries,
     count_max: u32,
     state: &State<M>,
     through: Slot,
     buffer: &mut Vec<u8>,
-) -> Bytes {
+) -> (Bytes, usize) {
     buffer.clear();
     buffer.resize(ANSWERS_HEAD_BYTES, 0);
-    let (mut count, mut taken) = (0, 0);
+    let (mut count, mut taken, mut in_vain) = (0, 0, 0);
     let mut ahead = queries.iter();
     for (nth, query) in queries.iter().take(count_max as usize).enumerate() {
         if nth % PREFETCH_MAX == 0 {
@@ -356,7 +359,8 @@ fn answer_first<M: StateMachine>(
         let room = REPLIES_BYTES_MAX.saturating_sub(buffer.len());
         let mut reply = Reply::new(buffer, room);
         state.machine.query(query, &mut reply);
-        if reply.is_dropped() && count > 0 {
+        in_vain += reply.dropped_bytes().unwrap_or(0);
+        if reply.dropped_bytes().is_some() && count > 0 {
             buffer.truncate(at);
             break;
         }
@@ -370,7 +374,8 @@ fn answer_first<M: StateMachine>(
     queries.queries = queries.queries.slice(taken..);
     queries.first = queries.first.plus(count);
     queries.count -= count;
-    frame
+    let bytes = taken + in_vain + frame.len();
+    (frame, bytes)
 }
 
 /// Completes the frame whose replies are in `buffer`.

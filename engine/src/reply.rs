@@ -1,6 +1,6 @@
 //! Buffers for the replies that commands write while they execute: in place, without a separate buffer for each reply,
 //! and within limits that no command can exceed. A small request of reads could ask for gigabytes of replies. Whatever
-//! does not fit is dropped as it is written, so that it costs neither copying nor hashing.
+//! does not fit is dropped as it is written, so that it is not hashed, and copied only as far as there was room.
 
 use bytes::{BufMut, Bytes};
 
@@ -24,7 +24,8 @@ pub struct Reply<'a> {
     start: usize,
     /// The maximum length of this reply.
     room: usize,
-    dropped: bool,
+    /// How much had been written when it was dropped.
+    dropped: Option<usize>,
 }
 
 /// State kept from request to request: the buffer in which frames are built, and the remaining room of this slot.
@@ -53,7 +54,7 @@ impl<'a> Reply<'a> {
             buffer,
             start,
             room,
-            dropped: false,
+            dropped: None,
         }
     }
 
@@ -64,19 +65,19 @@ impl<'a> Reply<'a> {
 
     /// Appends bytes.
     pub fn put_slice(&mut self, bytes: &[u8]) {
-        if self.dropped {
+        if self.dropped.is_some() {
             return;
         }
         if self.kept().len() + bytes.len() > self.room {
-            self.dropped = true;
+            self.dropped = Some(self.kept().len());
             self.buffer.truncate(self.start);
             return;
         }
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Whether something written did not fit.
-    pub(crate) fn is_dropped(&self) -> bool {
+    /// If something did not fit, how many bytes were written in vain before it.
+    pub(crate) fn dropped_bytes(&self) -> Option<usize> {
         self.dropped
     }
 
@@ -134,7 +135,7 @@ impl RepliesFrame<'_> {
         let frame_room = REPLIES_BYTES_MAX.saturating_sub(at + LENGTH_BYTES);
         let mut reply = Reply::new(&mut scratch.buffer, frame_room.min(scratch.slot_room));
         write(&mut reply);
-        scratch.replies_dropped += u64::from(reply.dropped);
+        scratch.replies_dropped += u64::from(reply.dropped.is_some());
         let length = scratch.buffer.len() - at - LENGTH_BYTES;
         scratch.slot_room -= length;
         scratch.bytes_written += length as u64;

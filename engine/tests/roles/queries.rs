@@ -2,13 +2,18 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use synod_engine::ids::{Ballot, CommandNumber, Incarnation, ReplicaId, Slot, Time};
-use synod_engine::machine::kv::{KvCommand, KvReply};
+use synod_engine::ids::{Ballot, ClientId, CommandNumber, Incarnation, ReplicaId, Slot, Time};
+use synod_engine::machine::kv::{KvCommand, KvMachine, KvReply, Step, Steps, UnixMs};
 use synod_engine::message::{Confirmation, Confirmed, Message};
 use synod_engine::metrics;
 use synod_engine::output::Output;
-use synod_engine::queries::{QUERIES_PER_TURN_MAX, QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES};
+use synod_engine::queries::{
+    QUERIES_PER_TURN_MAX, QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES, QueryQueue, Wait,
+};
 use synod_engine::replica::Input;
+use synod_engine::reply::Reply;
+use synod_engine::seams::StateMachine;
+use synod_engine::state::State;
 use synod_engine::wire::client::{
     Answers, ClientMessage, Queries, ReadMode, Reason, ServerMessage,
 };
@@ -241,6 +246,35 @@ fn one_turn_answers_only_so_many_queries_and_the_next_one_follows_at_once() {
     }
     let numbers: Vec<u64> = got.iter().map(|(number, _)| *number).collect();
     assert_eq!(numbers, (1..=3 * each).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_turn_ends_after_queries_that_take_long_and_have_short_answers() {
+    let mut state = State::new(KvMachine::default());
+    let (key, value) = (&b""[..], &[7; 250 << 10][..]);
+    let put = KvCommand::Put { key, value }.encode().unwrap();
+    state
+        .machine
+        .apply(&put, &mut Reply::new(&mut Vec::new(), 1));
+    let too_long_together = Steps::encode(UnixMs(1), &[Step::Get { key }; 17]).unwrap();
+    let long_itself = KvCommand::Get { key: &[7; 65_535] }.encode().unwrap();
+    for (query, expected) in [(too_long_together, 1), (long_itself, 64)] {
+        let mut queue = QueryQueue::default();
+        let one = [&(query.len() as u32).to_le_bytes()[..], &query].concat();
+        for run in 0..20 {
+            let queries = Queries {
+                mode: ReadMode::Stale,
+                token: 9,
+                first: CommandNumber(1 + 4 * run),
+                count: 4,
+                queries: one.repeat(4).into(),
+            };
+            queue.push(ClientId(1), queries, Wait::Nothing).unwrap();
+        }
+        queue.answer(&state, |_, _| {});
+        assert_eq!(queue.counters.answered, expected);
+        assert!(queue.is_due());
+    }
 }
 
 #[test]
