@@ -11,6 +11,8 @@ use super::{KvMachine, MALFORMED, VALUE_BYTES_MAX};
 const OVERDUE_PER_STEP: usize = 2;
 /// How much the appends of one command may copy. A short one can append to a long value, thousands of times.
 const COPIED_BYTES_MAX: usize = 16 << 20;
+/// The length of the lowest number. A longer value is not even read, since a short command can add to it thousands of times.
+const NUMBER_BYTES_MAX: usize = 20;
 
 impl KvMachine {
     pub(super) fn run_steps(&mut self, steps: Steps<'_>, reply: &mut Reply<'_>) {
@@ -175,8 +177,10 @@ fn number(text: &[u8]) -> Option<i64> {
         [b'1'..=b'9', ..] => true,
         _ => false,
     };
-    let text = std::str::from_utf8(text).ok().filter(|_| is_plain)?;
-    text.parse().ok()
+    if !is_plain || text.len() > NUMBER_BYTES_MAX {
+        return None;
+    }
+    std::str::from_utf8(text).ok()?.parse().ok()
 }
 
 #[cfg(test)]

@@ -96,6 +96,13 @@ fn a_counter_counts_and_what_is_no_number_remains() {
 }
 
 #[test]
+fn the_longest_numbers_are_numbers() {
+    for longest in [i64::MIN, i64::MAX] {
+        assert_eq!(number(longest.to_string().as_bytes()), Some(longest));
+    }
+}
+
+#[test]
 fn steps_below_a_condition_that_does_not_hold_are_skipped_and_those_behind_it_are_not() {
     let mut machine = KvMachine::default();
     let endless = Lifetime::Endless;
