@@ -9,7 +9,7 @@ use super::{KvMachine, MALFORMED, VALUE_BYTES_MAX};
 /// How many keys whose time is over are removed with each step, so that they cannot become more and no command has to remove
 /// many at once.
 const OVERDUE_PER_STEP: usize = 2;
-/// How much the appends of one command may copy. A short one can append to a long value, thousands of times.
+/// How much the appends of one command may copy at worst, if each of them has to move its value.
 const COPIED_BYTES_MAX: usize = 16 << 20;
 /// The length of the lowest number. A longer value is not even read, since a short command can add to it thousands of times.
 const NUMBER_BYTES_MAX: usize = 20;
@@ -143,8 +143,7 @@ impl KvMachine {
             return Outcome::TooLong;
         }
         *copied += length;
-        let value = [present, bytes].concat();
-        self.values.put(key, &value);
+        self.values.append(key, bytes);
         Outcome::count(length)
     }
 }

@@ -140,6 +140,20 @@ impl Table {
         }
     }
 
+    /// Allocators round sizes up, so a long value mostly grows where it is.
+    pub fn append(&mut self, key: &[u8], bytes: &[u8]) {
+        let hash = self.index.hash(key);
+        let Some(place) = self.find(hash, key) else {
+            return self.insert(hash, key, bytes);
+        };
+        self.save(place);
+        let entry = &mut self.places[place as usize].entry;
+        let mut longer = std::mem::take(entry).into_vec();
+        longer.reserve_exact(bytes.len());
+        longer.extend_from_slice(bytes);
+        *entry = longer.into();
+    }
+
     /// Returns whether the key existed.
     pub fn remove(&mut self, key: &[u8]) -> bool {
         let (hash, places) = (self.index.hash(key), &self.places);
@@ -264,6 +278,7 @@ mod tests {
     #[derive(Clone, Debug)]
     enum Act {
         Put(u8, Vec<u8>),
+        Append(u8, u8),
         Remove(u8),
         Begin,
         Step(usize),
@@ -272,6 +287,7 @@ mod tests {
     fn act() -> impl Strategy<Value = Act> {
         prop_oneof![
             4 => (0u8..12, proptest::collection::vec(any::<u8>(), 0..6)).prop_map(|(k, v)| Act::Put(k, v)),
+            2 => (0u8..12, any::<u8>()).prop_map(|(k, v)| Act::Append(k, v)),
             2 => (0u8..12).prop_map(Act::Remove),
             1 => Just(Act::Begin),
             4 => (1usize..30).prop_map(Act::Step),
@@ -300,6 +316,10 @@ mod tests {
                     Act::Put(key, value) => {
                         table.put(&[key], &value);
                         oracle.insert(vec![key], value);
+                    }
+                    Act::Append(key, byte) => {
+                        table.append(&[key], &[byte]);
+                        oracle.entry(vec![key]).or_default().push(byte);
                     }
                     Act::Remove(key) => {
                         prop_assert_eq!(table.remove(&[key]), oracle.remove(&vec![key]).is_some());

@@ -278,6 +278,29 @@ fn no_command_copies_without_end() {
 }
 
 #[test]
+fn a_short_append_rarely_moves_a_long_value() {
+    let mut machine = KvMachine::default();
+    apply(
+        &mut machine,
+        &command(1, &[put(A, &[7; 100_000], Lifetime::Endless)]),
+    );
+    let append = command(
+        1,
+        &[Step::Append {
+            key: A,
+            bytes: b"x",
+        }],
+    );
+    let mut place = std::ptr::null();
+    let moves = (0..1_000).filter(|_| {
+        apply(&mut machine, &append);
+        let now = machine.values.get(A).unwrap().as_ptr();
+        std::mem::replace(&mut place, now) != now
+    });
+    assert!(moves.count() < 100);
+}
+
+#[test]
 fn what_changes_something_is_no_query_and_what_has_no_end_no_command() {
     let machine = KvMachine::default();
     let delete = Step::Delete { key: A };
