@@ -9,10 +9,9 @@
 //! one that was hardly used, then any other, and the longest idle of each kind. The leader chooses it, because it knows
 //! which clients are connected ([`crate::admission`]).
 
+mod longest_idle;
 mod rank;
 mod snapshot;
-
-use std::collections::VecDeque;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -25,6 +24,7 @@ use crate::seams::{PREFETCH_MAX, StateMachine};
 use crate::walk::{SnapshotWalk, Stamp};
 use crate::wire::client::Request;
 
+use longest_idle::LongestIdle;
 pub use rank::LITTLE_COMMANDS;
 pub use rank::Rank;
 use rank::Ranks;
@@ -49,9 +49,7 @@ pub struct Sessions {
     /// tree for each request, so it is brought up to date on demand.
     has_outdated_ranks: bool,
     reply_bytes: usize,
-    /// The sessions sorted by the slot in which they were last active, as of some moment. Sessions that were active
-    /// since then come later than all that were not.
-    longest_idle: VecDeque<(Slot, SessionId)>,
+    longest_idle: LongestIdle,
     walk: Walk,
     /// Statistics.
     pub counters: Counters,
@@ -278,6 +276,7 @@ impl Sessions {
         session.outdated_rank = Some(session.listed_rank(id));
         self.has_outdated_ranks = true;
         session.active = slot;
+        self.longest_idle.note(slot, id);
         let cached = session.reply_bytes;
         let applied = session.execute(request, machine, scratch, &mut self.counters);
         self.reply_bytes = self.reply_bytes + session.reply_bytes - cached;
@@ -303,10 +302,10 @@ impl Sessions {
     /// learns that its commands were executed.
     fn bound_replies(&mut self, slot: Slot) {
         while self.reply_bytes > REPLY_BYTES_MAX {
-            let Some((active, id)) = self.longest_idle.pop_front() else {
-                self.find_longest_idle(slot);
-                continue;
-            };
+            let holders = self.table.iter().filter(|(_, each)| each.reply_bytes > 0);
+            let holders = holders.map(|(id, each)| (each.active, *id));
+            let next = self.longest_idle.next(slot, holders);
+            let (active, id) = next.expect("some session has these replies");
             self.counters.sessions_emptied += 1;
             let Some(session) = self.table.get_mut(&id).filter(|s| s.active == active) else {
                 continue;
@@ -317,22 +316,6 @@ impl Sessions {
             session.save_to(&mut self.walk, id);
             self.reply_bytes -= session.drop_replies(CommandNumber(u64::MAX));
         }
-    }
-
-    /// Sessions active in the current slot may continue to be active in it, so they are only considered when there are
-    /// no others.
-    fn find_longest_idle(&mut self, slot: Slot) {
-        let holding = self
-            .table
-            .iter()
-            .filter(|(_, session)| session.reply_bytes > 0);
-        let all = holding.map(|(id, session)| (session.active, *id));
-        let mut idle: Vec<_> = all.clone().filter(|(active, _)| *active < slot).collect();
-        if idle.is_empty() {
-            idle = all.min().into_iter().collect();
-        }
-        idle.sort_unstable();
-        self.longest_idle = idle.into();
     }
 
     fn open(&mut self, slot: Slot, index: usize, token: u64, owner: Owner) -> ApplyOutcome {
@@ -390,7 +373,7 @@ impl Default for Sessions {
             ranks: Ranks::default(),
             has_outdated_ranks: false,
             reply_bytes: 0,
-            longest_idle: VecDeque::new(),
+            longest_idle: LongestIdle::default(),
             walk: SnapshotWalk::new(0),
             counters: Counters::default(),
         }
