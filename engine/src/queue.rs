@@ -3,6 +3,9 @@
 use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
 
+/// Room for so many items is not worth giving back.
+const KEPT_ITEMS: usize = 32;
+
 /// Like a [`VecDeque`], but its oldest item lies in the queue itself.
 ///
 /// Each of thousands of clients has a few queues with one command in them. A buffer of their own would have left the cache of the CPU
@@ -26,6 +29,15 @@ impl<T> Queue<T> {
     /// Removes the oldest item.
     pub fn pop_front(&mut self) -> Option<T> {
         std::mem::replace(&mut self.first, self.rest.pop_front())
+    }
+
+    /// Gives memory back if most of it is unused.
+    #[inline]
+    pub fn shrink(&mut self) {
+        let wanted = KEPT_ITEMS.max(2 * self.rest.len());
+        if self.rest.capacity() > 2 * wanted {
+            self.rest.shrink_to(wanted);
+        }
     }
 
     /// The oldest item.
@@ -133,5 +145,15 @@ mod tests {
             queue.pop_front();
         }
         assert_eq!(queue.rest.capacity(), 0);
+    }
+
+    #[test]
+    fn a_queue_that_was_long_keeps_little() {
+        let mut queue = Queue::default();
+        (0..10_000).for_each(|item| queue.push_back(item));
+        while queue.pop_front().is_some() {
+            queue.shrink();
+            assert!(queue.rest.capacity() <= 2 * KEPT_ITEMS + 4 * queue.len());
+        }
     }
 }

@@ -441,6 +441,7 @@ impl Session {
             dropped += oldest.frame.len();
             self.replies.pop_front();
         }
+        self.replies.shrink();
         self.reply_bytes -= dropped;
         dropped
     }
