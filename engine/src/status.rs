@@ -15,6 +15,8 @@ pub const ANSWERS_PER_TURN_MAX: usize = 256;
 #[derive(Clone, Debug, Default)]
 pub struct StatusQueue {
     waiting: BTreeSet<ClientId>,
+    /// The first client for which there was no room in the last turn.
+    passed_over: Option<ClientId>,
     next_at: Time,
     /// The number of answers built.
     pub built: u64,
@@ -47,11 +49,16 @@ impl StatusQueue {
         }
         self.next_at = now.plus(BUILD_EVERY_NS);
         self.built += 1;
-        let mut taken = Vec::new();
-        while taken.len() < ANSWERS_PER_TURN_MAX
-            && let Some(client) = self.waiting.pop_first()
-        {
-            taken.push(client);
+        let first = self.passed_over.unwrap_or(ClientId(0));
+        let mut in_turn = self
+            .waiting
+            .range(first..)
+            .chain(self.waiting.range(..first))
+            .copied();
+        let taken: Vec<ClientId> = in_turn.by_ref().take(ANSWERS_PER_TURN_MAX).collect();
+        self.passed_over = in_turn.next();
+        for client in &taken {
+            self.waiting.remove(client);
         }
         taken
     }
@@ -89,5 +96,16 @@ mod tests {
         let last = ClientId(ANSWERS_PER_TURN_MAX as u64 + 1);
         assert_eq!(desk.take(Time(BUILD_EVERY_NS)), [last]);
         assert_eq!(desk.deadline(), None);
+    }
+
+    #[test]
+    fn those_that_keep_asking_do_not_shut_out_a_later_one() {
+        let (mut desk, later) = (StatusQueue::default(), ClientId(1_000));
+        desk.ask(later);
+        let answered = [0, BUILD_EVERY_NS].map(|ns| {
+            (0..ANSWERS_PER_TURN_MAX as u64).for_each(|client| desk.ask(ClientId(client)));
+            desk.take(Time(ns)).contains(&later)
+        });
+        assert_eq!(answered, [false, true]);
     }
 }
