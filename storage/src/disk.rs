@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 use rustix::io::Errno;
 
 use crate::buffer::{AlignedBuffer, PAGE_BYTES};
@@ -20,7 +20,7 @@ use crate::retries::{TRANSIENT_PAUSE, is_full, is_out_of_handles, is_transient};
 pub enum OpenMode {
     /// Reading.
     Read,
-    /// Reading whole pages of a segment into aligned memory.
+    /// Reading whole pages of a segment into aligned memory, as the disk has them or will after a sync.
     ReadSegment,
     /// Creating a small file, which must not exist.
     Create,
@@ -193,7 +193,12 @@ impl Disk for RealDisk {
         if self.direct && !matches!(mode, OpenMode::Read | OpenMode::Create) {
             options.custom_flags(rustix::fs::OFlags::DIRECT.bits() as i32);
         }
-        patiently(|| options.open(self.path(name))).map(Arc::new)
+        let file = patiently(|| options.open(self.path(name)))?;
+        if mode == OpenMode::ReadSegment && self.syncs && !self.direct {
+            // A sync that failed in an earlier process has left pages that pass for written. Those that are still dirty remain.
+            fadvise(&file, 0, None, Advice::DontNeed)?;
+        }
+        Ok(Arc::new(file))
     }
 
     fn read_at(&self, file: &Arc<File>, offset: u64, buffer: &mut [u8]) -> io::Result<()> {

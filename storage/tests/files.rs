@@ -51,9 +51,9 @@ fn on_both_backends(test: impl Fn(Config)) {
     });
 }
 
-/// Filling the page cache takes longer than the disk does. Through the cache, the second replay would read nothing from the device.
+/// After a failed sync, the cache has pages that the disk has not. Through it, the second replay would read nothing from the device.
 #[test]
-fn a_replay_bypasses_the_page_cache_where_writes_do() {
+fn a_replay_reads_the_disk_and_not_the_page_cache() {
     let read_bytes = || {
         let account = std::fs::read_to_string("/proc/thread-self/io").ok()?;
         let mut lines = account.lines();
@@ -70,15 +70,22 @@ fn a_replay_bypasses_the_page_cache_where_writes_do() {
     wal.submit();
     settle(&mut wal, history.last());
     drop(wal);
-    let [first, second] = [(); 2].map(|()| {
+    let replay = |backend| {
         let before = read_bytes().unwrap_or(0);
-        reopen(&config);
+        reopen(&Config {
+            backend,
+            ..config.clone()
+        });
         read_bytes().unwrap_or(0) - before
-    });
-    assert!(
-        !report.backend.contains("(direct") || second >= first / 2,
-        "{first} bytes, then {second}"
-    );
+    };
+    let first = replay(BackendChoice::Auto);
+    for backend in [BackendChoice::Auto, BackendChoice::Blocking] {
+        let [_, second] = [backend; 2].map(replay);
+        assert!(
+            !report.backend.contains("(direct") || second >= first / 2,
+            "{first} bytes, then {second} with {backend:?}"
+        );
+    }
 }
 
 #[test]
