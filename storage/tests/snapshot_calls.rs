@@ -1,15 +1,16 @@
 //! What each call of the snapshot store does and answers, also when the disk fails or is full.
 
 use crate::common::snapshots::{
-    append, body, checksum, counter, info, restored, store, temporary_files, two, write,
+    OWNER, append, body, checksum, counter, info, restored, store, temporary_files, two, write,
 };
 use bytes::Bytes;
 use synod_engine::ids::Slot;
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore};
 use synod_storage::config::SNAPSHOT_READS_MAX;
-use synod_storage::disk::Disk;
+use synod_storage::disk::{Disk, RealDisk};
 use synod_storage::memory::Fault;
 use synod_storage::metrics;
+use synod_storage::snapshot::Snapshots;
 use synod_storage::snapshot::format::{CHUNK_BODY, name};
 
 /// Trap 32, and any other failure: it costs the attempt, leaves nothing behind, and the next one works.
@@ -172,10 +173,7 @@ fn a_read_is_of_the_snapshot_that_is_listed() {
     };
     assert_eq!(bytes, newer[..10]);
     assert_ne!(bytes, bodies[1][..10]);
-    // Replaced, and that is not known here yet: the read is of one that is gone, and costs the new one nothing. A
-    // file that is being read goes on being read; at its end it is closed.
-    assert!(store.read(Slot(20), newer.len() as u64 - 1, 10));
-    assert!(store.poll().is_some());
+    // Replaced, and that is not known here yet: the read is of one that is gone, and costs the new one nothing.
     store.begin(Slot(20));
     append(&mut store, &bodies[1]);
     store.finish(checksum(&bodies[1]), Origin::Replayable);
@@ -190,6 +188,20 @@ fn a_read_is_of_the_snapshot_that_is_listed() {
     ));
     assert_eq!(store.complete().len(), 2);
     assert!(restored(&mut store) == Some((20, bodies[1].clone())));
+}
+
+/// It would keep its space on the disk when it is removed.
+#[test]
+fn a_transfer_that_is_given_up_leaves_no_file_open() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().canonicalize().unwrap();
+    std::fs::write(path.join(name(Slot(10))), two().0.contents(&name(Slot(10)))).unwrap();
+    let mut store = Snapshots::open(RealDisk::new(&path, false, false), OWNER, 7, None).unwrap();
+    assert!(store.read(Slot(10), 0, 10));
+    assert!(matches!(store.poll(), Some(SnapshotEvent::Read { .. })));
+    let open = std::fs::read_dir("/proc/self/fd").unwrap();
+    let mut open = open.filter_map(|each| std::fs::read_link(each.ok()?.path()).ok());
+    assert_eq!(open.find(|file| file.starts_with(&path)), None);
 }
 
 #[test]

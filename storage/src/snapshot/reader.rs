@@ -21,14 +21,9 @@ pub struct ReadDone {
 pub struct Reader<D: Disk> {
     disk: D,
     owner: Owner,
-    /// The file and the chunk read last, since a transfer goes from beginning to end.
-    open: Option<Open<D>>,
-}
-
-struct Open<D: Disk> {
-    info: SnapshotInfo,
-    file: SnapshotFile<D>,
-    chunk: Option<(u64, Bytes)>,
+    /// The chunk read last, with its snapshot and number, since a transfer goes from beginning to end. The file does not stay open: a
+    /// transfer may be given up at any time, and a file that was removed would keep its space.
+    last: Option<(SnapshotInfo, (u64, Bytes))>,
 }
 
 impl<D: Disk> Reader<D> {
@@ -36,19 +31,19 @@ impl<D: Disk> Reader<D> {
         Reader {
             disk,
             owner,
-            open: None,
+            last: None,
         }
     }
 
     pub fn run(&mut self, job: &ReadJob) -> ReadDone {
-        let outcome = self.read(job).map_err(|error| {
-            self.open = None;
-            error.to_string()
-        });
-        // After a transfer, neither memory nor the space of a deleted file remains in use.
-        let at_end = |bytes: &Bytes| job.offset + bytes.len() as u64 >= job.info.bytes;
-        if outcome.as_ref().is_ok_and(at_end) {
-            self.open = None;
+        let last = self.last.take().filter(|(info, _)| *info == job.info);
+        let mut chunk = last.map(|(_, chunk)| chunk);
+        let outcome = self
+            .read(job, &mut chunk)
+            .map_err(|error| error.to_string());
+        let goes_on = |bytes: &Bytes| job.offset + (bytes.len() as u64) < job.info.bytes;
+        if outcome.as_ref().is_ok_and(goes_on) {
+            self.last = chunk.map(|chunk| (job.info, chunk));
         }
         ReadDone {
             info: job.info,
@@ -57,41 +52,33 @@ impl<D: Disk> Reader<D> {
         }
     }
 
-    fn read(&mut self, job: &ReadJob) -> Result<Bytes, SnapshotError> {
-        let mut open = match self.open.take().filter(|open| open.info == job.info) {
-            Some(open) => open,
-            None => {
-                let file = SnapshotFile::open(&self.disk, self.owner, job.info.slot)?;
-                let info = file.info();
-                if info != job.info {
-                    let path = self.disk.path(&super::format::name(job.info.slot));
-                    let why = "another snapshot of its slot took its place".to_string();
-                    return Err(SnapshotError::Refused { path, why });
-                }
-                let chunk = None;
-                Open { info, file, chunk }
-            }
-        };
-        let first = open.file.part(job.offset, job.bytes_max, &mut open.chunk)?;
+    fn read(
+        &self,
+        job: &ReadJob,
+        chunk: &mut Option<(u64, Bytes)>,
+    ) -> Result<Bytes, SnapshotError> {
+        let file = SnapshotFile::open(&self.disk, self.owner, job.info.slot)?;
+        if file.info() != job.info {
+            let path = self.disk.path(&super::format::name(job.info.slot));
+            let why = "another snapshot of its slot took its place".to_string();
+            return Err(SnapshotError::Refused { path, why });
+        }
+        let first = file.part(job.offset, job.bytes_max, chunk)?;
         let mut next = job.offset + first.len() as u64;
         let end = job
             .info
             .bytes
             .min(job.offset.saturating_add(job.bytes_max as u64));
         if next >= end {
-            self.open = Some(open);
             return Ok(first);
         }
         let mut bytes = BytesMut::with_capacity((end - job.offset) as usize);
         bytes.extend_from_slice(&first);
         while next < end {
-            let part = open
-                .file
-                .part(next, (end - next) as usize, &mut open.chunk)?;
+            let part = file.part(next, (end - next) as usize, chunk)?;
             bytes.extend_from_slice(&part);
             next += part.len() as u64;
         }
-        self.open = Some(open);
         Ok(bytes.freeze())
     }
 }
