@@ -9,7 +9,7 @@ use synod_engine::seams::{SnapshotEvent, SnapshotStore};
 use synod_storage::disk::Disk;
 use synod_storage::memory::MemoryDisk;
 use synod_storage::metrics;
-use synod_storage::snapshot::format::{CHUNK_BODY, Header, name, seal_chunk};
+use synod_storage::snapshot::format::{CHUNK_BODY, Footer, Header, name, seal_chunk};
 use synod_storage::snapshot::{Owner, Snapshots};
 
 #[test]
@@ -159,7 +159,14 @@ fn of_a_damaged_snapshot_a_line_is_left_and_the_older_one_is_used() {
         check_older_is_used(&damaged, &bodies[0], &format!("a flipped bit at {place}"));
     }
     type Damage = fn(&mut Vec<u8>);
-    let damages: [(&str, Damage); 6] = [
+    let damages: [(&str, Damage); 7] = [
+        ("the footer claims an impossible size", |bytes| {
+            let header = Header::decode(&bytes[..4096]).unwrap();
+            let page = bytes.last_chunk_mut::<4096>().unwrap();
+            let mut footer = Footer::decode(page, &header).unwrap();
+            footer.bytes = u64::MAX;
+            footer.encode(&header, page);
+        }),
         ("cut", |bytes| bytes.truncate(bytes.len() - 4096)),
         ("cut within a page", |bytes| bytes.truncate(bytes.len() - 1)),
         ("empty", |bytes| bytes.clear()),

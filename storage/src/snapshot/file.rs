@@ -127,7 +127,7 @@ impl<D: Disk> SnapshotFile<D> {
         let end = size - page;
         disk.read_at(&file, end, &mut image).map_err(io)?;
         let footer = Footer::decode(&image, &header).map_err(|error| told(end, error))?;
-        if footer_at(footer.bytes) != end {
+        if footer.bytes > size || footer_at(footer.bytes) != end {
             return Err(damaged(end, "its size is not what its footer says"));
         }
         Ok(SnapshotFile {
