@@ -1,7 +1,7 @@
 //! Writes and deletes snapshot files. These operations may block, so they run in the background.
 
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use synod_engine::ids::Slot;
 use synod_engine::message::SnapshotInfo;
@@ -15,6 +15,8 @@ use crate::format::{PAGE, mix};
 
 /// A single name is enough: only one snapshot is written at a time, and a start deletes any file with this name.
 pub const TEMPORARY: &str = "snap-new.tmp";
+/// The disk is left to the log for as long as a chunk has taken, but no longer than this: it may have stalled.
+const REST_MAX: Duration = Duration::from_millis(100);
 
 /// Identifies the attempt that a job belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -207,7 +209,7 @@ impl<D: Disk> Writer<D> {
         current.bytes += bytes as u64;
         current.seal = add_to_seal(current.seal, crc);
         if self.throttled {
-            std::thread::sleep(started.elapsed());
+            std::thread::sleep(started.elapsed().min(REST_MAX));
         }
         Ok(())
     }
