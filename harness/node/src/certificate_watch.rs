@@ -55,8 +55,9 @@ struct Watch {
     end: EndNotice,
 }
 
-/// Of each file what changes when it is written; `None` if it is not there.
-type Stamps = [Option<(u64, u64, i64, i64)>; 4];
+/// What changes when a file is written, or gets another owner or other permissions; `None` if it is not there.
+type Stamp = Option<(u64, u64, i64, i64)>;
+type Stamps = [Stamp; 4];
 
 impl Watch {
     fn run(mut self, woken: &Receiver<()>) {
@@ -119,11 +120,12 @@ impl Watch {
     }
 }
 
+fn stamp(path: &Path) -> Stamp {
+    let found = std::fs::metadata(path).ok()?;
+    Some((found.ino(), found.size(), found.ctime(), found.ctime_nsec()))
+}
+
 fn stamps(certificates: &Certificates) -> Stamps {
-    let stamp = |path: &Path| {
-        let found = std::fs::metadata(path).ok()?;
-        Some((found.ino(), found.size(), found.mtime(), found.mtime_nsec()))
-    };
     [
         stamp(&certificates.ca),
         stamp(&certificates.cert),
@@ -163,6 +165,8 @@ impl EndNotice {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     const DAY_S: u64 = 86_400;
@@ -188,5 +192,18 @@ mod tests {
         assert!(notice.due(end + DAY_S, DAY_S).is_some());
         // The clock was a year ahead and is right again.
         assert!(notice.due(end - 365 * DAY_S, DAY_S).is_some());
+    }
+
+    /// A key that others may read is refused, and has to be tried again when that was corrected.
+    #[test]
+    fn other_permissions_are_a_change() {
+        let key = tempfile::NamedTempFile::new().unwrap();
+        let before = stamp(key.path());
+        // The times of files are coarse.
+        std::thread::sleep(Duration::from_millis(20));
+        key.as_file()
+            .set_permissions(PermissionsExt::from_mode(0o400))
+            .unwrap();
+        assert_ne!(stamp(key.path()), before);
     }
 }
