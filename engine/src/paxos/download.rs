@@ -1,9 +1,10 @@
 //! The download of a snapshot by a replica below the trim floor. It requests a few parts ahead, so that the receiver
 //! limits what is under way, and a lost part or broken connection costs only those parts.
 
-use crate::config::SNAPSHOT_PARTS_AHEAD;
+use crate::config::{Limits, SNAPSHOT_PARTS_AHEAD};
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
+use crate::wire::slow_transfer_ns;
 
 #[derive(Clone, Debug)]
 pub struct Download {
@@ -102,6 +103,10 @@ impl Download {
             self.progress_at = now;
             return PartVerdict::First;
         }
+        if part.offset < self.received {
+            // The next one waits behind this copy. To request it again as well would make more copies.
+            self.progress_at = now;
+        }
         // Parts that were never requested could arrive faster than the disk can write them.
         if part.offset != self.received || part.offset >= self.asked {
             return PartVerdict::Unwanted;
@@ -168,6 +173,13 @@ impl Download {
             self.retry_at.max(self.progress_at.plus(retry_ns))
         }
     }
+}
+
+/// How long a part may take on a narrow link, or at the rate to which its source keeps.
+pub fn part_ns(limits: &Limits) -> u64 {
+    let bytes = limits.snapshot_part_bytes;
+    let at_rate_ns = u64::from(bytes) * 1_000_000_000 / limits.snapshot_bytes_per_s;
+    slow_transfer_ns(bytes as usize).max(at_rate_ns)
 }
 
 #[cfg(test)]

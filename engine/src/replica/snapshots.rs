@@ -1,12 +1,13 @@
 //! Snapshots of a replica: when one is due, how far the WAL may be trimmed, and sending them to and receiving them
 //! from peers.
 
+use crate::config::SNAPSHOT_PARTS_AHEAD;
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::members::Members;
 use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart};
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
-use crate::paxos::download::{Download, PartVerdict};
+use crate::paxos::download::{Download, PartVerdict, part_ns};
 
 use super::{Replica, Role};
 
@@ -153,7 +154,9 @@ impl Replica {
         if download.slot().is_some_and(|slot| slot <= commit_index) {
             return self.end_download(out);
         }
-        let patience_ns = self.config.timers.election_timeout_ns;
+        let (timers, part_ns) = (&self.config.timers, part_ns(&self.config.limits));
+        // Another source begins again, so this one gets as long as all parts under way may take.
+        let patience_ns = timers.election_timeout_ns + SNAPSHOT_PARTS_AHEAD * part_ns;
         if !download.is_complete() && download.silent_ns(now) >= patience_ns {
             let except = Some(download.source());
             let other = self
@@ -169,7 +172,7 @@ impl Replica {
                 return self.fetch_if_behind(now, 0, Slot(u64::MAX), out);
             }
         }
-        let (source, retry_ns) = (download.source(), self.config.timers.retransmit_ns);
+        let (source, retry_ns) = (download.source(), timers.retransmit_ns + part_ns);
         while let Some(fetch) = download.ask(now, retry_ns) {
             self.counters.snapshot_parts_asked += 1;
             out.send(source, Message::FetchSnapshot(fetch));
@@ -198,7 +201,7 @@ impl Replica {
     pub(super) fn catch_up_deadline(&self) -> Option<Time> {
         let retry_ns = self.config.timers.retransmit_ns;
         match &self.download {
-            Some(download) => Some(download.deadline(retry_ns)),
+            Some(download) => Some(download.deadline(retry_ns + part_ns(&self.config.limits))),
             None => {
                 let impatient_at = self.learner.impatient_at(retry_ns);
                 impatient_at.map(|at| at.max(self.fetches.deadline()))

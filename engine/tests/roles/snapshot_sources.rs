@@ -10,7 +10,7 @@ use super::one::{MS, One, config, heartbeat, set};
 fn a_source_that_is_silent_is_given_up_for_the_next_one() {
     let mut one = One::new(config(3));
     let mut asked = Vec::new();
-    for _ in 0..40 {
+    for _ in 0..150 {
         for (peer, floor) in [(2, 90), (3, 80)] {
             let Message::Heartbeat(mut heartbeat_of_peer) =
                 heartbeat(ballot(1, 2), HeartbeatRole::Follower, 99)

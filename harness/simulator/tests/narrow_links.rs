@@ -1,7 +1,9 @@
 //! Links that carry less than the clients want to have done.
 
 use synod_engine::config::Limits;
+use synod_engine::ids::ReplicaId;
 use synod_engine::metrics;
+use synod_simulator::checker::Violation;
 use synod_simulator::swarm::{ClientPlan, Plan};
 use synod_simulator::world::World;
 use synod_storage::metrics::WAL_BYTES;
@@ -21,8 +23,8 @@ const EAGER: ClientPlan = ClientPlan {
     retry_after_ns: 10_000 * MS,
 };
 
-/// A cluster with the limits that it has in production, and clients that never stop.
-fn overloaded(seed: u64, clients: &[ClientPlan]) -> World {
+/// A cluster with the limits that it has in production, apart from snapshots.
+fn narrow(seed: u64) -> Plan {
     let mut plan = Plan::calm(3, seed);
     plan.links.delay_min_ns = MS;
     plan.links.bytes_per_s = Some(BYTES_PER_S);
@@ -33,7 +35,12 @@ fn overloaded(seed: u64, clients: &[ClientPlan]) -> World {
         snapshot_distance_bytes: 1 << 40,
         ..Limits::default()
     };
-    let mut world = World::new(plan);
+    plan
+}
+
+/// Its clients never stop.
+fn overloaded(seed: u64, clients: &[ClientPlan]) -> World {
+    let mut world = World::new(narrow(seed));
     for (index, client) in clients.iter().enumerate() {
         world.add_client(*client);
         world.clients[index].left = u64::MAX / 2;
@@ -96,4 +103,49 @@ fn every_client_gets_its_turn_whatever_the_size_of_its_requests() {
         assert_eq!(total(&world, metrics::ACCEPTS_RESENT), 0, "seed {seed}");
         Ok(())
     });
+}
+
+/// Some megabytes are written while a follower is down. Returns that one, which has just started again.
+fn left_behind(plan: Plan) -> Result<(World, ReplicaId), Violation> {
+    let mut world = World::new(plan);
+    let first = leader(&mut world)?;
+    let away = followers(&world, first)[0];
+    world.crash(away);
+    world.add_client(ClientPlan {
+        window: 4,
+        run: 1,
+        value_bytes: 50_000,
+        keys: 1_000,
+        ..EAGER
+    });
+    world.clients[0].left = 1_000;
+    world.run_until(120_000, "completion", all_done)?;
+    world.start(away);
+    Ok((world, away))
+}
+
+#[test]
+fn a_snapshot_arrives_although_each_part_takes_long() {
+    for (link, source) in [
+        (BYTES_PER_S, u64::MAX),
+        (BYTES_PER_S / 2, u64::MAX),
+        (u64::MAX, 300_000),
+    ] {
+        with_seeds(1, |seed| {
+            let mut plan = narrow(seed);
+            plan.links.bytes_per_s = Some(link);
+            plan.segment_bytes = 2 << 20;
+            plan.limits.snapshot_bytes_per_s = source;
+            plan.limits.snapshot_distance_bytes = 2 << 20;
+            plan.limits.log_kept_bytes = 0;
+            let (mut world, away) = left_behind(plan)?;
+            let is_installed =
+                |world: &World| world.counter(away, metrics::SNAPSHOTS_INSTALLED) > 0;
+            world.run_until(60_000, "a snapshot", is_installed)?;
+            assert_eq!(world.counter(away, metrics::DOWNLOADS_BEGUN), 1);
+            let parts = world.counter(away, metrics::SNAPSHOT_PARTS_ASKED);
+            assert!(parts > 8, "{parts} parts");
+            Ok(())
+        });
+    }
 }
