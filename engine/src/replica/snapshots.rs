@@ -151,7 +151,7 @@ impl Replica {
         let Some(download) = &mut self.download else {
             return;
         };
-        if download.slot().is_some_and(|slot| slot <= commit_index) {
+        if download.slot().unwrap_or(self.learner.known()) <= commit_index {
             return self.end_download(out);
         }
         let (timers, part_ns) = (&self.config.timers, part_ns(&self.config.limits));

@@ -4,7 +4,7 @@ use synod_engine::ids::Slot;
 use synod_engine::message::{HeartbeatRole, Message};
 
 use super::ballot;
-use super::one::{MS, One, config, heartbeat, set};
+use super::one::{MS, One, accept, config, heartbeat, leading, set, value};
 
 #[test]
 fn a_source_that_is_silent_is_given_up_for_the_next_one() {
@@ -61,4 +61,25 @@ fn who_is_not_heard_by_the_only_one_with_the_slots_takes_a_snapshot_of_another()
     }
     asked.dedup();
     assert_eq!(asked, [set(&[3])]);
+}
+
+/// As long as it lasts, the replica takes no snapshot of its own.
+#[test]
+fn a_download_without_a_first_part_ends_when_the_leader_has_sent_everything() {
+    let (mut one, leader) = (One::new(config(3)), ballot(1, 2));
+    let Message::Heartbeat(mut trimmed) = heartbeat(leader, HeartbeatRole::Follower, 1) else {
+        unreachable!("it is a heartbeat");
+    };
+    trimmed.trim_floor = Slot(2);
+    while !one.replica.fetches_snapshot() {
+        one.receive(3, Message::Heartbeat(trimmed.clone()));
+        let now = one.now / MS;
+        assert!(now < 1_000, "no download begins");
+        one.at(now + 50).tick();
+    }
+    one.receive(2, accept(leader, 1, 0, value("a")));
+    one.receive(2, leading(leader, 1));
+    let now = one.now / MS;
+    one.at(now + 50).tick();
+    assert!(!one.replica.fetches_snapshot());
 }
