@@ -2,13 +2,17 @@
 
 use std::collections::VecDeque;
 
+use crate::config::Config;
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::Value;
+use crate::wire::slow_transfer_ns;
 
 /// Slots in the first request, before an answer has shown how many fit into one.
 const SLOTS_FIRST: u64 = 256;
 /// The maximum number of slots in one request.
 const SLOTS_MAX: u64 = 4_096;
+/// An answer has at most so many times the usual time.
+const PATIENCE_TIMES_MAX: u64 = 16;
 
 #[derive(Clone, Debug)]
 pub struct Fetches {
@@ -22,6 +26,11 @@ pub struct Fetches {
     pause: Option<(ReplicaId, Time)>,
     /// The pause ends as soon as this replica's own disk has caught up.
     awaits_disk: bool,
+    /// Since when an answer has been expected and none has come, and about the longest such time of late.
+    silent_since: Option<Time>,
+    silence_ns: u64,
+    /// When a request was last repeated.
+    repeated_at: Option<Time>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,6 +60,9 @@ impl Fetches {
             is_measured: false,
             pause: None,
             awaits_disk: false,
+            silent_since: None,
+            silence_ns: 0,
+            repeated_at: None,
         }
     }
 
@@ -74,6 +86,7 @@ impl Fetches {
         }
         let silent = |range: &Range| range.values.is_none() && now >= range.until;
         if let Some(at) = self.ranges.iter().position(silent) {
+            self.repeated_at = Some(now);
             let range = self.ranges.remove(at)?;
             return Some(FetchRange {
                 from: range.from,
@@ -105,6 +118,36 @@ impl Fetches {
             from = range.through.next();
         }
         (from, Slot(u64::MAX))
+    }
+
+    /// Until when an answer is waited for that is requested now. Answers are long, and on a narrow link a copy delays all that follow.
+    /// So each has twice as long as the last ones have needed, but no longer than the slowest link would.
+    pub fn wait(&mut self, now: Time, config: &Config) -> Time {
+        let since = *self.silent_since.get_or_insert(now);
+        let least_ns = config.timers.retransmit_ns;
+        let most_ns = least_ns + slow_transfer_ns(config.limits.fetch_bytes_max);
+        let most_ns = most_ns.min(PATIENCE_TIMES_MAX * least_ns);
+        self.silence_ns = self.silence_ns.min(most_ns);
+        let patience_ns = 2 * self.silence_ns.max(now.since(since));
+        now.plus(patience_ns.clamp(least_ns, most_ns))
+    }
+
+    /// An answer has come, wanted or not. The others have waited behind it, so their time begins now.
+    pub fn note_answer(&mut self, now: Time, config: &Config) {
+        // If it follows a repeated request at once, the silence was that of a loss and says nothing about the link.
+        let is_prompt = |at| now.since(at) < config.timers.retransmit_ns / 4;
+        let since = self
+            .silent_since
+            .filter(|_| !self.repeated_at.is_some_and(is_prompt));
+        let silence_ns = since.map_or(0, |since| now.since(since));
+        self.silence_ns = silence_ns.max(self.silence_ns - self.silence_ns / 4);
+        self.silent_since = None;
+        if self.waits() {
+            let until = self.wait(now, config);
+            for range in self.ranges.iter_mut().filter(|range| range.until > now) {
+                range.until = range.until.max(until);
+            }
+        }
     }
 
     pub fn asked(&mut self, question: FetchRange, source: ReplicaId, until: Time) {
@@ -194,6 +237,9 @@ impl Fetches {
         let is_over = |range: &Range| range.through <= held;
         while self.ranges.front().is_some_and(is_over) {
             self.ranges.pop_front();
+        }
+        if self.ranges.is_empty() {
+            self.silent_since = None;
         }
     }
 

@@ -21,6 +21,7 @@ impl Replica {
                 false
             }
         };
+        self.fetches.note_answer(now, &self.config);
         self.take_answers(now, before, out);
         let commit_index = self.slots.commit_index();
         // Still behind: the next part is requested at once.
@@ -161,7 +162,7 @@ impl Replica {
                 return false;
             }
         }
-        let until = now.plus(self.config.timers.retransmit_ns);
+        let until = self.fetches.wait(now, &self.config);
         self.fetches.asked(question, source, until);
         self.counters.fetches_sent += 1;
         out.send(source, Message::Fetch(Fetch { from, through }));

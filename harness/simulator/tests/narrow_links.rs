@@ -149,3 +149,30 @@ fn a_snapshot_arrives_although_each_part_takes_long() {
         });
     }
 }
+
+#[test]
+fn a_follower_catches_up_at_nearly_the_rate_of_its_link() {
+    for bytes_per_s in [BYTES_PER_S, 5 * BYTES_PER_S] {
+        with_seeds(1, |seed| {
+            let mut plan = narrow(seed);
+            plan.links.bytes_per_s = Some(bytes_per_s);
+            // The simulator allows less work in a turn than four answers of the usual size are.
+            plan.limits.fetch_bytes_max = 512 << 10;
+            let (mut world, away) = left_behind(plan)?;
+            let since = world.now;
+            world.run_until(120_000, "agreement", all_equal)?;
+            let bytes = world.counter(away, WAL_BYTES);
+            let capacity = (world.now - since) / MS * bytes_per_s / 1_000;
+            let fetches = world.counter(away, metrics::FETCHES_SENT);
+            assert!(
+                bytes > 10 << 20 && fetches > 10,
+                "{bytes} bytes in {fetches} fetches"
+            );
+            assert!(
+                4 * bytes > 3 * capacity,
+                "{bytes} of {capacity} bytes, {fetches} fetches"
+            );
+            Ok(())
+        });
+    }
+}
