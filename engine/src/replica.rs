@@ -362,6 +362,7 @@ impl Replica {
             if let Message::Promise(promise) = &mut message {
                 let hold_ns = self.slots.members().lease_hold_ns();
                 promise.granted = self.leases.granted(now, hold_ns);
+                self.acceptor.note_promise_sent(now, &self.slots);
             }
             self.send(to, message, out);
         }

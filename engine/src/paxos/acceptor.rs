@@ -3,9 +3,13 @@
 use std::collections::VecDeque;
 
 use crate::config::Config;
-use crate::ids::{Ballot, Incarnation, Lsn, ReplicaId, Slot};
+use crate::ids::{Ballot, Incarnation, Lsn, ReplicaId, Slot, Time};
 use crate::message::{Accept, Accepted, Granted, Message, Missing, Promise};
 use crate::paxos::slots::Slots;
+use crate::wire::slow_transfer_ns;
+
+/// From this length on, a promise may take longer than a candidate waits before it asks again.
+const LONG_PROMISE_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Debug)]
 pub struct Acceptor {
@@ -24,6 +28,8 @@ pub struct Acceptor {
     trim_floor: Slot,
     /// Replies waiting for the disk, in the order of their records.
     held: VecDeque<HeldReply>,
+    /// Until when the last promise may be on its way. It carries all open values, and a copy would delay whatever follows.
+    promise_arrives_by: Time,
     pub counters: Counters,
 }
 
@@ -125,6 +131,7 @@ impl Acceptor {
             gap: Gap::None,
             trim_floor: Slot(1),
             held: VecDeque::new(),
+            promise_arrives_by: Time(0),
             counters: Counters::default(),
         }
     }
@@ -333,6 +340,24 @@ impl Acceptor {
             held.ballot == self.promised
                 && matches!(held.reply, ReplyKind::Promise { to } if to == replica)
         })
+    }
+
+    /// A promise leaves. A short one may be repeated at any time.
+    pub fn note_promise_sent(&mut self, now: Time, slots: &Slots) {
+        let long = Some(slots.open_bytes()).filter(|bytes| *bytes >= LONG_PROMISE_BYTES);
+        self.promise_arrives_by = now.plus(long.map_or(0, slow_transfer_ns));
+    }
+
+    /// What was sent to this replica may be lost.
+    pub fn note_loss(&mut self, to: ReplicaId) {
+        if to == self.promised.replica {
+            self.promise_arrives_by = Time(0);
+        }
+    }
+
+    /// Whether the last promise may not have arrived yet, even if nothing is lost.
+    pub fn is_promise_under_way(&self, now: Time) -> bool {
+        now < self.promise_arrives_by
     }
 
     pub fn set_incarnation(&mut self, incarnation: Incarnation) {

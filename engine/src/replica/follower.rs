@@ -42,7 +42,8 @@ impl Replica {
                 self.election.defer_campaign(now, &self.config);
             }
             PrepareVerdict::Repeat => {
-                if !self.acceptor.holds_promise_to(from) {
+                if !self.acceptor.holds_promise_to(from) && !self.acceptor.is_promise_under_way(now)
+                {
                     self.acceptor.hold_promise(from, self.persist.appended());
                 }
                 self.release(now, out);

@@ -29,6 +29,7 @@ impl Replica {
                 }
             }
         }
+        self.acceptor.note_loss(peer);
         self.fetches.expire(now, peer);
         if let Some(download) = &mut self.download
             && download.source() == peer

@@ -1,4 +1,4 @@
-//! What is sent again on evidence of a loss. No timer runs out in these tests.
+//! What is sent again on evidence of a loss. Unless a test sets the time, no timer runs out.
 
 use synod_engine::ids::{Ballot, ReplicaId, Slot};
 use synod_engine::message::{HeartbeatRole, Message, Missing};
@@ -134,4 +134,20 @@ fn a_leader_sends_again_what_is_missing_and_counts_nothing_as_acknowledged() {
     }
     assert_eq!(slots(&one.receive(2, missing(own, 3))), [3]);
     assert_eq!(one.replica.commit_index(), Slot(1));
+}
+
+/// On a narrow link, the promise for the next ballot would wait behind all copies.
+#[test]
+fn a_long_promise_is_repeated_only_when_it_must_have_arrived_or_its_link_was_down() {
+    let mut one = One::new(config(3));
+    one.receive(2, accept(ballot(1, 2), 1, 0, vec![7; 500_000].into()));
+    let promises_at = |one: &mut One, ms| {
+        let sent = one.at(ms).receive(3, prepare(ballot(2, 3)));
+        sent.iter()
+            .any(|each| matches!(each.message, Message::Promise(_)))
+    };
+    let promised = [5_000, 5_200, 5_999, 6_000, 6_200].map(|ms| promises_at(&mut one, ms));
+    assert_eq!(promised, [true, false, false, true, false]);
+    one.step(link_ready(3));
+    assert!(promises_at(&mut one, 6_201));
 }
