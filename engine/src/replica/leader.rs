@@ -371,7 +371,7 @@ impl Replica {
             self.election.defer_campaign(now, &self.config);
         } else if !self.election.quorum_connected(now, &self.config) {
             self.step_down(now, LeaderEnd::Disconnected);
-        } else if !established && waiting_ns >= first_ns {
+        } else if !established && waiting_ns >= patience_ns {
             // Nobody acknowledges. Perhaps they have promised a higher ballot and the Reject was lost.
             self.retire(now, LeaderEnd::NoProgress);
         } else if established && waiting_ns >= patience_ns {
