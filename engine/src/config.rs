@@ -1,7 +1,8 @@
 //! The configuration of one replica: its identity, timers and limits.
 
+mod check;
+
 use crate::ids::{MachineName, REPLICAS_MAX, ReplicaId, ReplicaSet};
-use crate::message::SNAPSHOT_PART_BYTES_MAX;
 use crate::quorum::Quorums;
 
 /// The configuration of one replica. [`Config::check`] rejects contradictory values.
@@ -210,146 +211,6 @@ impl Config {
         }
     }
 
-    /// Checks that the values are valid and consistent.
-    pub fn check(&self) -> Result<(), ConfigError> {
-        if self.replicas < 1 || self.replicas > REPLICAS_MAX {
-            return Err(ConfigError::Replicas(self.replicas));
-        }
-        if self.replica.0 < 1 || self.replica.0 > REPLICAS_MAX {
-            return Err(ConfigError::Replica(self.replica.0));
-        }
-        if self.quorums.replicas != self.replicas || !self.quorums.intersect() {
-            return Err(ConfigError::Quorums {
-                replicas: self.replicas,
-                prepare: self.quorums.prepare,
-                accept: self.quorums.accept,
-            });
-        }
-        let preferred = self.preferred_leader.map_or(1, |replica| replica.0);
-        rule(
-            (1..=REPLICAS_MAX).contains(&preferred),
-            "preferred_leader",
-            usize::from(preferred),
-            "the id of a replica",
-        )?;
-        self.check_path()?;
-        self.check_copies()?;
-        self.check_timers()
-    }
-
-    /// Checks the limits on the path of a command: request, batch, window and disk.
-    fn check_path(&self) -> Result<(), ConfigError> {
-        let limits = &self.limits;
-        rule(self.block_bytes > 0, "block_bytes", 0, "at least 1")?;
-        rule(
-            limits.window_slots_max >= 1 && limits.window_slots_max <= 65_536,
-            "window_slots_max",
-            limits.window_slots_max as usize,
-            "1 to 65536",
-        )?;
-        rule(
-            limits.batch_bytes_max <= BATCH_BYTES_CEILING,
-            "batch_bytes_max",
-            limits.batch_bytes_max,
-            "at most 1049600 (1 MiB and 1 KiB), so that it fits one write of the WAL",
-        )?;
-        rule(
-            limits.request_bytes_max <= limits.batch_bytes_max,
-            "request_bytes_max",
-            limits.request_bytes_max,
-            "at most batch_bytes_max: a request is never split over slots",
-        )?;
-        rule(
-            limits.command_bytes_max + 64 <= limits.request_bytes_max,
-            "command_bytes_max",
-            limits.command_bytes_max,
-            "at least 64 bytes below request_bytes_max",
-        )?;
-        rule(
-            limits.window_bytes_max <= WINDOW_BYTES_CEILING,
-            "window_bytes_max",
-            limits.window_bytes_max,
-            "at most 4 MiB: a promise carries what is in flight in one frame",
-        )?;
-        rule(
-            limits.unsynced_bytes_max >= limits.batch_bytes_max,
-            "unsynced_bytes_max",
-            limits.unsynced_bytes_max,
-            "at least batch_bytes_max",
-        )?;
-        rule(
-            limits.intake_bytes_max >= limits.batch_bytes_max,
-            "intake_bytes_max",
-            limits.intake_bytes_max,
-            "at least batch_bytes_max",
-        )
-    }
-
-    /// Checks the limits on catching up, snapshots and state comparison.
-    fn check_copies(&self) -> Result<(), ConfigError> {
-        let limits = &self.limits;
-        rule(
-            (1..=READS_WAITING_MAX).contains(&limits.fetches_max),
-            "fetches_max",
-            limits.fetches_max,
-            "1 to 16",
-        )?;
-        rule(
-            limits.state_hash_slots >= 1,
-            "state_hash_slots",
-            limits.state_hash_slots as usize,
-            "at least 1",
-        )?;
-        rule(
-            (1..=SNAPSHOT_PART_BYTES_MAX).contains(&(limits.snapshot_part_bytes as usize)),
-            "snapshot_part_bytes",
-            limits.snapshot_part_bytes as usize,
-            "1 byte to 1 MiB",
-        )?;
-        rule(
-            limits.snapshot_bytes_per_s >= u64::from(limits.snapshot_part_bytes),
-            "snapshot_bytes_per_s",
-            limits.snapshot_bytes_per_s as usize,
-            "at least snapshot_part_bytes, or no peer ever gets a snapshot",
-        )?;
-        rule(
-            limits.snapshot_step_bytes >= 1,
-            "snapshot_step_bytes",
-            limits.snapshot_step_bytes,
-            "at least 1",
-        )
-    }
-
-    fn check_timers(&self) -> Result<(), ConfigError> {
-        let timers = &self.timers;
-        if timers.heartbeat_ns == 0 || timers.election_timeout_ns < 3 * timers.heartbeat_ns {
-            return Err(ConfigError::Limit {
-                name: "election_timeout_ns",
-                value: timers.election_timeout_ns,
-                rule: "at least three heartbeats, or one lost heartbeat elects a leader",
-            });
-        }
-        rule(
-            timers.linger_ns <= timers.heartbeat_ns,
-            "linger_ns",
-            timers.linger_ns as usize,
-            "at most a heartbeat, or commands would seem to be lost",
-        )?;
-        let lease = &timers.lease;
-        rule(
-            lease.interval_ns <= LEASE_NS_MAX && lease.margin_ns <= LEASE_NS_MAX,
-            "lease_ns and its margin",
-            lease.interval_ns.max(lease.margin_ns) as usize,
-            "at most ten seconds, which a new leader may have to wait",
-        )?;
-        rule(
-            lease.drift_ppm <= DRIFT_PPM_MAX,
-            "clock_drift_ppm",
-            lease.drift_ppm as usize,
-            "at most 200000, a fifth",
-        )
-    }
-
     /// Bytes of values that may be accepted but not known to be chosen. A leader has at most one window open, and may
     /// learn that a value is chosen one window before its followers do.
     pub fn accept_ahead_bytes_max(&self) -> usize {
@@ -371,20 +232,6 @@ impl Config {
         unsynced_with_promises_max(self.limits.unsynced_bytes_max)
             + 2 * slot
             + usize::from(REPLICAS_MAX) * promise
-    }
-}
-
-fn rule(
-    holds: bool,
-    name: &'static str,
-    value: usize,
-    rule: &'static str,
-) -> Result<(), ConfigError> {
-    let value = value as u64;
-    if holds {
-        Ok(())
-    } else {
-        Err(ConfigError::Limit { name, value, rule })
     }
 }
 
