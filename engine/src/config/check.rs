@@ -7,6 +7,9 @@ use super::{
 use crate::ids::REPLICAS_MAX;
 use crate::message::SNAPSHOT_PART_BYTES_MAX;
 
+/// An answer may be longer by one value, and has to fit into a frame of 16 MiB.
+const FETCH_BYTES_CEILING: usize = 8 << 20;
+
 impl Config {
     /// Checks that the values are valid and consistent.
     pub fn check(&self) -> Result<(), ConfigError> {
@@ -30,15 +33,35 @@ impl Config {
             usize::from(preferred),
             "the id of a replica",
         )?;
+        self.check_zeros()?;
         self.check_path()?;
         self.check_copies()?;
         self.check_timers()
     }
 
+    /// Checks the settings that may have any value but zero.
+    fn check_zeros(&self) -> Result<(), ConfigError> {
+        let (timers, limits) = (&self.timers, &self.limits);
+        let all = [
+            ("block_bytes", self.block_bytes),
+            ("retransmit_ns", timers.retransmit_ns),
+            ("disk_stall_ns", timers.disk_stall_ns),
+            ("window_bytes_max", limits.window_bytes_max as u64),
+            ("peer_bytes_max", limits.peer_bytes_max as u64),
+            ("state_hash_slots", limits.state_hash_slots),
+            ("snapshot_step_bytes", limits.snapshot_step_bytes as u64),
+            (
+                "snapshot_backlog_bytes_max",
+                limits.snapshot_backlog_bytes_max as u64,
+            ),
+        ];
+        all.into_iter()
+            .try_for_each(|(name, value)| rule(value > 0, name, 0, "at least 1"))
+    }
+
     /// Checks the limits on the path of a command: request, batch, window and disk.
     fn check_path(&self) -> Result<(), ConfigError> {
         let limits = &self.limits;
-        rule(self.block_bytes > 0, "block_bytes", 0, "at least 1")?;
         rule(
             limits.window_slots_max >= 1 && limits.window_slots_max <= 65_536,
             "window_slots_max",
@@ -83,7 +106,7 @@ impl Config {
         )
     }
 
-    /// Checks the limits on catching up, snapshots and state comparison.
+    /// Checks the limits on catching up and snapshots.
     fn check_copies(&self) -> Result<(), ConfigError> {
         let limits = &self.limits;
         rule(
@@ -93,10 +116,10 @@ impl Config {
             "1 to 16",
         )?;
         rule(
-            limits.state_hash_slots >= 1,
-            "state_hash_slots",
-            limits.state_hash_slots as usize,
-            "at least 1",
+            limits.fetch_bytes_max <= FETCH_BYTES_CEILING,
+            "fetch_bytes_max",
+            limits.fetch_bytes_max,
+            "at most 8 MiB: an answer travels in one frame",
         )?;
         rule(
             (1..=SNAPSHOT_PART_BYTES_MAX).contains(&(limits.snapshot_part_bytes as usize)),
@@ -109,12 +132,6 @@ impl Config {
             "snapshot_bytes_per_s",
             limits.snapshot_bytes_per_s as usize,
             "at least snapshot_part_bytes, or no peer ever gets a snapshot",
-        )?;
-        rule(
-            limits.snapshot_step_bytes >= 1,
-            "snapshot_step_bytes",
-            limits.snapshot_step_bytes,
-            "at least 1",
         )
     }
 

@@ -64,6 +64,24 @@ fn each_limit_holds_up_to_its_boundary_and_not_beyond() {
 }
 
 #[test]
+fn settings_with_which_nothing_would_get_on_are_refused() {
+    type Change = fn(&mut Config);
+    let changes: [(&str, Change); 6] = [
+        ("retransmit_ns", |it| it.timers.retransmit_ns = 0),
+        ("disk_stall_ns", |it| it.timers.disk_stall_ns = 0),
+        ("window_bytes_max", |it| it.limits.window_bytes_max = 0),
+        ("peer_bytes_max", |it| it.limits.peer_bytes_max = 0),
+        ("snapshot_backlog_bytes_max", |it| {
+            it.limits.snapshot_backlog_bytes_max = 0
+        }),
+        ("fetch_bytes_max", |it| it.limits.fetch_bytes_max = 16 << 20),
+    ];
+    for (name, change) in changes {
+        assert_eq!(broken(change), Some(name));
+    }
+}
+
+#[test]
 fn a_timeout_is_three_heartbeats_at_least() {
     let timers = |heartbeat_ns, election_timeout_ns| {
         broken(|config| {
