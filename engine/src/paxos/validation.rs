@@ -19,8 +19,9 @@ use crate::metrics::{self, Metric, Report};
 
 /// The largest plausible distance between a new round and the highest round seen. Rounds grow by one with each
 /// candidacy, so no cluster ever gets this far, even as seen by a replica that knows none of its rounds. And after a
-/// wrong one there is room for many more.
-pub const ROUNDS_AHEAD_MAX: u64 = 1 << 48;
+/// wrong one there is room for many more. It lies between two powers of two, so that after a flipped bit which passes, an
+/// empty replica still accepts the next rounds.
+pub const ROUNDS_AHEAD_MAX: u64 = 3 << 46;
 
 /// Slots above the sender's commit index in one Promise. This is more than two of the widest windows, because each
 /// leader that fails to get established adds a no-op to what it recovered.

@@ -371,10 +371,27 @@ fn no_round_of_a_peer_ends_all_elections() {
     let mut one = One::new(config(3));
     // The highest that is believed, again and again.
     for _ in 0..4 {
-        let round = one.replica.promised().round + (1 << 48);
+        let round =
+            one.replica.promised().round + synod_engine::paxos::validation::ROUNDS_AHEAD_MAX;
         one.receive(2, prepare(ballot(round, 2)));
         one.now += 5_000 * MS;
         assert_eq!(one.stand().round, round + 1);
+    }
+}
+
+#[test]
+fn whoever_believes_a_round_with_a_flipped_bit_is_still_heard_by_an_empty_replica() {
+    let believes = |seen, round| {
+        let validator = synod_engine::paxos::validation::Validator::new(&config(3), seen);
+        validator
+            .admit(ReplicaId(2), &prepare(ballot(round, 2)))
+            .is_ok()
+    };
+    for round in (0..64).map(|bit| 77 ^ 1 << bit) {
+        assert!(
+            !believes(77, round) || believes(0, round + 1_000_000),
+            "{round}"
+        );
     }
 }
 
