@@ -114,6 +114,9 @@ impl Echo {
 
     fn answer(&mut self, client: ClientId, message: ClientMessage) {
         let reply = match message {
+            ClientMessage::Open { token } if self.is_full() => {
+                dropped::busy(SessionId::NONE, token)
+            }
             ClientMessage::Open { token } if !self.follows() => {
                 let session = SessionId(token + 1);
                 self.expected.insert(session, CommandNumber(1));

@@ -293,6 +293,7 @@ impl Core {
             }
             ServerMessage::Refused(refused) if refused.session == SessionId::NONE => {
                 let at = self.by_token.get(&refused.expected.0).copied();
+                self.close_again(from);
                 return self.tell(now, from, at, message);
             }
             ServerMessage::Answers(Answers { token, .. })

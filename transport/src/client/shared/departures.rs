@@ -42,7 +42,7 @@ impl Core {
         }
     }
 
-    /// This leader has just opened a session. So it has room, and without that the unused ones would not become more.
+    /// This replica has answered a request for another session. Only then can the unused ones become more, or be in the way.
     pub(super) fn close_again(&mut self, leader: ReplicaId) {
         for session in std::mem::take(&mut self.unclosed) {
             self.close(leader, session);
