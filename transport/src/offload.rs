@@ -51,10 +51,11 @@ impl Offload {
             Some(libc::EIO | libc::EINVAL)
                 if first_of(transmit).is_some_and(|first| attempt(&first).is_ok()) =>
             {
-                self.packets_max.store(1, Relaxed);
-                self.log.warn(format!(
-                    "the system refuses to send several packets at once, so they now leave one by one, which is slower: {error}"
-                ));
+                if self.packets_max.swap(1, Relaxed) > 1 {
+                    tracing::warn!(
+                        "the system refuses to send several packets at once, so they now leave one by one, which is slower: {error}"
+                    );
+                }
             }
             _ => {
                 let to = transmit.destination;
