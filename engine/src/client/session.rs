@@ -83,6 +83,8 @@ pub struct Session {
     /// Commands that may be under way: as many as the target accepted when it was last busy, plus some for each reply
     /// since.
     window: u64,
+    /// The same without what silence has taken from it. That says nothing about how much the target takes in.
+    intake: u64,
     /// The last time anything came back, or when sending started.
     waiting_since: Time,
     retry_factor: u64,
@@ -118,6 +120,7 @@ impl Session {
             resent_from: None,
             paused_until: None,
             window: u64::MAX,
+            intake: u64::MAX,
             waiting_since: Time::default(),
             retry_factor: 1,
             attach_due: false,
@@ -183,8 +186,8 @@ impl Session {
     /// How many more commands can be sent at once. A busy leader takes in only so many, and others that are submitted
     /// wait here for those before them.
     pub fn room(&self) -> u64 {
-        let window = self.window.min(u64::from(self.config.outstanding_max));
-        window.saturating_sub(self.outstanding())
+        let intake = self.intake.min(u64::from(self.config.outstanding_max));
+        intake.saturating_sub(self.outstanding())
     }
 
     /// The session's id, while it is open.

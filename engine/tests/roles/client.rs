@@ -57,6 +57,18 @@ fn a_pause_that_is_over_is_no_deadline_even_while_a_query_waits() {
     assert!(client.deadline() > Some(now));
 }
 
+/// An open loop would refuse the commands of an outage, instead of measuring how long they wait.
+#[test]
+fn silence_leaves_the_room_for_commands_as_it_was() {
+    let (mut client, leader) = (Session::new(config(ReadMode::Quorum)), ReplicaId(1));
+    let (start, session, token) = (Time(0), SessionId(9), TOKEN);
+    client.on_connected(start, leader);
+    client.on_message(start, leader, ServerMessage::Opened { token, session });
+    client.submit(start, ONE, 1).unwrap();
+    client.tick(Time(500 * MS));
+    assert_eq!((client.counters().retries, client.room()), (1, 9));
+}
+
 /// A retry makes the client library call the replicas that it is not connected to.
 #[test]
 fn queries_that_a_minority_keeps_refusing_count_as_a_retry_as_silence_would() {

@@ -70,7 +70,9 @@ impl Session {
     fn acknowledge(&mut self, now: Time, end: CommandNumber, count: u64) {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
-        self.window = self.window.saturating_add(count / WINDOW_GROWTH + 1);
+        for limit in [&mut self.window, &mut self.intake] {
+            *limit = limit.saturating_add(count / WINDOW_GROWTH + 1);
+        }
         self.progress(now);
     }
 
@@ -124,6 +126,7 @@ impl Session {
                 self.rewind(refused.expected);
                 // Sending more than it has room for would only be refused again.
                 self.window = self.on_the_way().max(1);
+                self.intake = self.window;
                 // Requests sent after the refused one will be refused because of the gap. That has been dealt with
                 // already.
                 self.resent_from = Some(self.cursor);
