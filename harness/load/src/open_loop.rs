@@ -58,13 +58,19 @@ impl OpenLoop {
         let (seen, due) = (self.seen(now_ns), self.due(now_ns));
         let mut punctuality = shared.punctuality.borrow_mut();
         punctuality.look(&self.schedule, &mut self.looked, seen, now_ns);
-        self.backlog_max = self.backlog_max.max(due.saturating_sub(room));
+        self.note_backlog(seen, room);
         let count = due.min(room);
         let first = self.submit(count);
         if self.refuse(now_ns) > 0 {
             shared.recorder.borrow_mut().refused(now_ns);
         }
         first..first + count
+    }
+
+    /// Of the first `seen` commands, so many more find room. Those of the warm-up that wait don't count.
+    fn note_backlog(&mut self, seen: u64, room: u64) {
+        let first = self.resolved.saturating_add(room).max(self.window.start);
+        self.backlog_max = self.backlog_max.max(seen.saturating_sub(first));
     }
 
     /// Commands that are due and undecided. Those meant to start after the window belong to nobody.
@@ -158,5 +164,14 @@ mod tests {
         open_loop.submit(open_loop.due(9_000 * MS));
         let offered = open_loop.finish();
         assert_eq!((offered.offered, offered.refused), (2_000, 101));
+    }
+
+    #[test]
+    fn what_waits_before_the_window_is_no_backlog() {
+        let mut open_loop = open_loop();
+        open_loop.note_backlog(900, 100);
+        assert_eq!(open_loop.backlog_max, 0);
+        open_loop.note_backlog(1_030, 100);
+        assert_eq!(open_loop.backlog_max, 30);
     }
 }
