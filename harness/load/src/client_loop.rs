@@ -250,9 +250,10 @@ impl ClientLoop {
         let Some(reads) = &mut self.reads else {
             return self.submit_runs(shared, Kind::Any, count, &mut scheduled);
         };
-        let (kind, drawn) = (reads.kind(), reads.draw(count));
-        self.submit_runs(shared, Kind::Writes, count - drawn, &mut scheduled)?;
-        self.submit_runs(shared, kind, drawn, &mut scheduled)
+        for (kind, count) in reads.divide(count, scheduled.is_some()) {
+            self.submit_runs(shared, kind, count, &mut scheduled)?;
+        }
+        Ok(())
     }
 
     fn submit_runs(

@@ -20,6 +20,8 @@ pub struct Reads {
     /// The number of the next query, from 1.
     next: u64,
     answered: u64,
+    /// Whether reads came first the last time.
+    were_first: bool,
 }
 
 /// The reads of a client that were no commands of its session.
@@ -37,6 +39,7 @@ impl Reads {
             queries: InFlight::default(),
             next: 1,
             answered: 0,
+            were_first: false,
         }
     }
 
@@ -48,8 +51,20 @@ impl Reads {
         }
     }
 
+    /// The next `count` operations, in the order in which they are submitted. If each has its own intended start, the first
+    /// ones have waited longer, so the kinds take turns.
+    pub fn divide(&mut self, count: u32, is_scheduled: bool) -> [(Kind, u32); 2] {
+        let drawn = self.draw(count);
+        let (reads, writes) = ((self.kind(), drawn), (Kind::Writes, count - drawn));
+        self.were_first ^= is_scheduled && count > 0;
+        match self.were_first {
+            true => [reads, writes],
+            false => [writes, reads],
+        }
+    }
+
     /// How many of the next `count` operations read.
-    pub fn draw(&mut self, count: u32) -> u32 {
+    fn draw(&mut self, count: u32) -> u32 {
         const PARTS: u64 = 1 << 32;
         let reading = (self.mix.reads * PARTS as f64) as u64;
         let drawn = (0..count).filter(|_| self.random.below(PARTS) < reading);
@@ -119,5 +134,13 @@ mod tests {
             let drawn = Reads::new(mix, 3).draw(100_000);
             assert!(expected.contains(&drawn), "{reads}: {drawn}");
         }
+    }
+
+    #[test]
+    fn neither_kind_always_has_the_earlier_starts() {
+        let mut reads = Reads::new(Mix::default(), 3);
+        let writes_first =
+            [9, 0, 9, 9].map(|count| matches!(reads.divide(count, true), [(Kind::Writes, _), _]));
+        assert_eq!(writes_first, [false, false, true, false]);
     }
 }
