@@ -179,15 +179,14 @@ fn problems(plan: &Plan, measured: &Measured) -> Vec<String> {
     if load.acknowledged_total == 0 {
         problems.push("nothing was acknowledged".into());
     }
-    if plan.faults.is_empty() {
-        if load.failed > 0 {
-            problems.push(format!(
-                "{} failed although there was no fault",
-                counted(load.failed, "command")
-            ));
-        }
-        problems.extend(load.first_errors());
+    if plan.faults.is_empty() && load.failed > 0 {
+        problems.push(format!(
+            "{} failed although there was no fault",
+            counted(load.failed, "command")
+        ));
     }
+    // No fault excuses a wrong answer, and a client that has given up is missing from the figures.
+    problems.extend(load.first_errors());
     if plan.subject.system == System::Synod {
         let window_ms = u64::from(plan.seconds) * 1_000;
         problems.extend(outages::lasting(&measured.faults, window_ms));
