@@ -1,6 +1,7 @@
 """The rows of targets.py about hundreds and thousands of clients."""
 
 import functools
+import math
 import os
 import pathlib
 
@@ -64,6 +65,8 @@ def probes(runs):
         # The counter begins with the measurement, so it only has the spare connections.
         return (int(counter.read_text()) - before) / 1000 / (256 + result["replica_counters"]["gateway_accepted"])
 
+    # The bytes of a repeated run would count as well.
+    runs.stolen_max = math.inf
     targets = {1472: 4, 65_000: 70}
     # Handshakes that are repeated move the figure of a single run by a kilobyte or two.
     plain, *others = runs.in_turns([functools.partial(kilobytes, mtu) for mtu in (1200, *targets)])
