@@ -1,7 +1,7 @@
 //! The download of a snapshot by a replica below the trim floor. It requests a few parts ahead, so that the receiver
 //! limits what is under way, and a lost part or broken connection costs only those parts.
 
-use crate::config::{Limits, SNAPSHOT_PARTS_AHEAD};
+use crate::config::{Config, Limits, SNAPSHOT_PARTS_AHEAD};
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
 use crate::wire::slow_transfer_ns;
@@ -115,6 +115,14 @@ impl Download {
         self.asked = self.asked.max(end);
         self.progress_at = now;
         PartVerdict::Next
+    }
+
+    /// After how long a request is repeated. Once all parts have arrived, it brings none, and only keeps the source from trimming.
+    pub fn retry_ns(&self, config: &Config) -> u64 {
+        match self.is_complete() {
+            true => config.timers.retransmit_ns,
+            false => config.timers.retransmit_ns + part_ns(&config.limits),
+        }
     }
 
     /// The next requests. After `retry_ns` without a part, they start again from where the download stopped. While the

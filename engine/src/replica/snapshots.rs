@@ -154,9 +154,14 @@ impl Replica {
         if download.slot().unwrap_or(self.learner.known()) <= commit_index {
             return self.end_download(out);
         }
-        let (timers, part_ns) = (&self.config.timers, part_ns(&self.config.limits));
-        // Another source begins again, so this one gets as long as all parts under way may take.
-        let patience_ns = timers.election_timeout_ns + SNAPSHOT_PARTS_AHEAD * part_ns;
+        // Another source begins again, so one that is alive gets as long as all parts under way may take.
+        let mut patience_ns = self.config.timers.election_timeout_ns;
+        if self
+            .election
+            .is_heard_by(now, &self.config, download.source())
+        {
+            patience_ns += SNAPSHOT_PARTS_AHEAD * part_ns(&self.config.limits);
+        }
         if !download.is_complete() && download.silent_ns(now) >= patience_ns {
             let except = Some(download.source());
             let other = self
@@ -172,7 +177,7 @@ impl Replica {
                 return self.fetch_if_behind(now, 0, Slot(u64::MAX), out);
             }
         }
-        let (source, retry_ns) = (download.source(), timers.retransmit_ns + part_ns);
+        let (source, retry_ns) = (download.source(), download.retry_ns(&self.config));
         while let Some(fetch) = download.ask(now, retry_ns) {
             self.counters.snapshot_parts_asked += 1;
             out.send(source, Message::FetchSnapshot(fetch));
@@ -199,11 +204,10 @@ impl Replica {
     }
 
     pub(super) fn catch_up_deadline(&self) -> Option<Time> {
-        let retry_ns = self.config.timers.retransmit_ns;
         match &self.download {
-            Some(download) => Some(download.deadline(retry_ns + part_ns(&self.config.limits))),
+            Some(download) => Some(download.deadline(download.retry_ns(&self.config))),
             None => {
-                let impatient_at = self.learner.impatient_at(retry_ns);
+                let impatient_at = self.learner.impatient_at(self.config.timers.retransmit_ns);
                 impatient_at.map(|at| at.max(self.fetches.deadline()))
             }
         }

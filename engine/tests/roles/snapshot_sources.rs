@@ -33,6 +33,30 @@ fn a_source_that_is_silent_is_given_up_for_the_next_one() {
     assert_eq!(asked[..3], [first, second, first], "{asked:?}");
 }
 
+#[test]
+fn a_source_that_has_died_is_not_waited_for_as_long_as_a_slow_one() {
+    let mut one = One::new(config(3));
+    let mut asked = Vec::new();
+    for _ in 0..20 {
+        let alive = match asked.is_empty() {
+            true => 2,
+            false => 3,
+        };
+        let Message::Heartbeat(mut trimmed) = heartbeat(ballot(1, 2), HeartbeatRole::Follower, 99)
+        else {
+            unreachable!("it is a heartbeat");
+        };
+        trimmed.trim_floor = Slot(90);
+        one.receive(alive, Message::Heartbeat(trimmed));
+        let now = one.now / MS;
+        let sent = one.at(now + 50).tick().into_iter();
+        let fetches = sent.filter(|each| matches!(each.message, Message::FetchSnapshot(_)));
+        asked.extend(fetches.map(|each| each.to));
+    }
+    asked.dedup();
+    assert_eq!(asked, [set(&[2]), set(&[3])]);
+}
+
 /// By what the peers say that they hear, and not by silence: one lost packet must not cost a whole snapshot.
 #[test]
 fn who_is_not_heard_by_the_only_one_with_the_slots_takes_a_snapshot_of_another() {
