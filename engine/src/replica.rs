@@ -169,6 +169,9 @@ impl Replica {
             let promised = self.acceptor.promised();
             let is_news = self.election.on_gone(now, peer, promised, &self.config);
             self.counters.peers_gone += u64::from(is_news);
+            if is_news {
+                self.fetches.expire(now, peer);
+            }
             if self.hands_over_to() == Some(peer) {
                 self.abandon_handover();
             }

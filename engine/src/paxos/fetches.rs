@@ -150,6 +150,11 @@ impl Fetches {
         }
     }
 
+    /// Nothing is missing any more. By the next time, the links may be quite different.
+    pub fn caught_up(&mut self) {
+        self.silence_ns = 0;
+    }
+
     pub fn asked(&mut self, question: FetchRange, source: ReplicaId, until: Time) {
         self.pause = None;
         let at = self

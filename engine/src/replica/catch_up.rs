@@ -81,7 +81,10 @@ impl Replica {
             return self.continue_download(now, out);
         }
         let held = self.slots.commit_index();
-        if held >= self.learner.known() || !self.learner.is_impatient(now, patience_ns) {
+        if held >= self.learner.known() {
+            return self.fetches.caught_up();
+        }
+        if !self.learner.is_impatient(now, patience_ns) {
             return;
         }
         let own = self.config.replica;

@@ -151,3 +151,23 @@ fn a_long_promise_is_repeated_only_when_it_must_have_arrived_or_its_link_was_dow
     one.step(link_ready(3));
     assert!(promises_at(&mut one, 6_201));
 }
+
+#[test]
+fn what_was_requested_from_a_peer_that_is_gone_is_requested_from_another() {
+    let mut one = One::new(config(3));
+    let ahead = || heartbeat(ballot(1, 2), HeartbeatRole::Follower, 9);
+    let asked_at = |one: &mut One, ms| {
+        let mut sent = one.at(ms).receive(2, ahead());
+        sent.extend(one.receive(3, ahead()));
+        sent.extend(one.tick());
+        let fetch = sent
+            .iter()
+            .find(|each| matches!(each.message, Message::Fetch(_)));
+        fetch.and_then(|fetch| fetch.to.iter().next())
+    };
+    asked_at(&mut one, 0);
+    let first = asked_at(&mut one, 200).expect("it is behind");
+    assert_eq!(asked_at(&mut one, 201), None);
+    one.step(Input::PeerGone(first));
+    assert!(asked_at(&mut one, 202).is_some_and(|other| other != first));
+}
