@@ -62,7 +62,8 @@ fn run_plan<S: Seams>(plan: Plan, seams: S, trace: Trace) -> Result<Outcome, Vio
     // Who hears nobody any more still answers what was under way, and may depose a leader with that.
     for _way in 0..2 {
         let clear = world.links.last_arrival().max(world.now);
-        world.run_to(clear)?;
+        // What has arrived is read in the next turn.
+        world.run_to(clear + world.plan.timers.heartbeat_ns)?;
     }
     converge(&mut world, working, &mut outcome)?;
     keep_leader(&mut world, working)?;

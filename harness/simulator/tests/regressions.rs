@@ -148,6 +148,11 @@ const REGRESSIONS: &[Regression] = &[
         cause: "A slow replica had stood still. Its peers called faster than it could begin handshakes, so it only ever answered calls \
                 that had been given up (tests/storms.rs: a_slow_replica_that_stood_still_…).",
     },
+    Regression {
+        seed: 55124,
+        replicas: DEFAULT,
+        cause: "A TakeOver was two seconds late. It had arrived and was not read yet when the checker began to count elections.",
+    },
 ];
 
 #[test]
