@@ -107,8 +107,8 @@ impl Established {
             notices: std::mem::take(&mut self.notices),
             ..Contents::default()
         };
-        let needs_ack = self.recovery.needs_ack() || self.streams.needs_ack(end - buffer.len());
-        if purpose == Purpose::Probe || needs_ack {
+        let is_last = self.streams.needs_ack(end - buffer.len());
+        if purpose == Purpose::Probe || is_last || self.recovery.needs_ack() {
             self.ask_for_ack(buffer);
         } else if self.is_ping_due {
             varint::put(buffer, kind::PING);
