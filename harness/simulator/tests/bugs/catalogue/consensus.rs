@@ -357,7 +357,7 @@ pub const BUGS: &[Bug] = &[
             ),
             edit(
                 LEADING,
-                "else if «!established && waiting_ns >= first_ns» {",
+                "else if «!established && waiting_ns >= patience_ns» {",
                 "false",
             ),
             edit(
