@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_engine::ids::ReplicaId;
+use synod_engine::seams::Network;
+use synod_transport::{Client, Limits};
 use tokio::task::JoinSet;
 
 use super::{Echo, Switches, connect, leader, status};
@@ -65,4 +67,46 @@ async fn a_crowd_of_connections_has_a_ticket_for_each() {
     clients.extend(guard("all at once", crowd.join_all()).await);
     assert!(clients.iter().all(Result::is_ok));
     until("some had no ticket", || resumed() >= before + CROWD).await;
+}
+
+/// A call that is not answered repeats its first packet after longer and longer pauses. Who is said to lead is there, and is
+/// called anew.
+#[tokio::test]
+async fn a_leader_that_was_away_is_called_as_soon_as_it_is_announced() {
+    let cluster = Cluster::new(2);
+    let mut config = cluster.config(1, Limits::default());
+    // Only the client calls replica 2.
+    config.peers.clear();
+    let (mut one, _inbox) = crate::common::start(config).expect("it starts");
+    let away = std::net::UdpSocket::bind(cluster.address(2)).expect("its port");
+    away.set_nonblocking(true).expect("a socket");
+    // The id that a caller draws for each call stands behind its length, which stands behind flags and version.
+    let mut calls = std::collections::HashSet::new();
+    let mut packets = 0;
+    let mut hear = |calls: &mut std::collections::HashSet<[u8; 8]>| {
+        let mut packet = [0; 2_000];
+        while away.recv(&mut packet).is_ok() {
+            packets += 1;
+            calls.insert(packet[6..14].try_into().expect("eight bytes"));
+        }
+        packets
+    };
+    let _client = Client::observe(cluster.client(1)).expect("a client");
+    until("the first call is given up", || {
+        hear(&mut calls);
+        calls.len() > 1
+    })
+    .await;
+    let (before, called) = (hear(&mut calls), calls.len());
+    for round in 1..=20 {
+        let heard = hear(&mut calls);
+        for replica in [1, 2] {
+            one.announce(leader(2 * round + u64::from(replica), replica));
+            one.flush();
+        }
+        until("it is called", || hear(&mut calls) > heard).await;
+    }
+    let (packets, calls) = (hear(&mut calls) - before, calls.len() - called);
+    // One that is given up says so in a packet of its own; one that waits for its time to end sends five in all.
+    assert!(3 * calls > packets, "{calls} calls in {packets} packets");
 }
