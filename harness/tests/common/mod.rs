@@ -230,7 +230,11 @@ impl Files {
     /// Replaces the optional tables in the configuration of every replica.
     pub fn configure(&self, tables: &str) {
         for id in (1..).zip(&self.ports).map(|(id, _)| id) {
-            let toml = format!("{}{tables}", self.replica_toml(id));
+            let mut toml = self.replica_toml(id);
+            // With `SYNOD_TEST_DRIVER` the file ends in this table, and TOML allows it only once.
+            let heading = "[transport]\n";
+            let keys = tables.strip_prefix(heading);
+            toml += keys.filter(|_| toml.contains(heading)).unwrap_or(tables);
             std::fs::write(self.config(id), toml).expect("written");
         }
     }
