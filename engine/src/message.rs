@@ -115,10 +115,10 @@ pub struct AcceptedValue {
     pub value: Value,
 }
 
-/// The response to a Prepare or Accept whose ballot is lower than `promised`.
+/// The response to a Prepare, an Accept or a leader's heartbeat whose ballot is lower than `promised`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reject {
-    /// The ballot that the acceptor has promised.
+    /// The ballot that the acceptor has promised, or that a quorum has promised to a later leader.
     pub promised: Ballot,
 }
 

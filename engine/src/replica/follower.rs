@@ -274,9 +274,12 @@ impl Replica {
         commit_index: Slot,
         out: &mut Output,
     ) {
-        if ballot < self.acceptor.promised() {
+        // Whoever has led had the promises of a quorum. If that was a peer's mistake, this replica would wait for a leader that does
+        // not exist, until an election goes beyond its ballot.
+        let promised = self.acceptor.promised().max(self.leadership.ballot);
+        if ballot < promised {
             // It does not know that it has been deposed.
-            return self.reject(from, out);
+            return self.send(from, Message::Reject(Reject { promised }), out);
         }
         self.step_down_below(now, ballot);
         self.election.on_leader(now, ballot, &self.config);

@@ -1,4 +1,4 @@
-//! Why leaders change, as far as a replica knows, for whoever looks after it. Nothing else depends on this.
+//! Who leads, as far as a replica knows, and why leaders change. The reasons are only for whoever looks after it.
 
 use crate::ids::{Ballot, ReplicaId};
 use crate::message::Prepare;

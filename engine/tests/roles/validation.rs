@@ -33,7 +33,7 @@ use super::doubles::disk::DiskHandle;
 use super::doubles::outbox::OutboxHandle;
 use super::one::{
     MS, One, accept, accepted, chosen, config, heartbeat, leading, prepare, promise, reject,
-    request, value,
+    request, to, value,
 };
 use super::{ballot, readmission, repair};
 
@@ -393,6 +393,19 @@ fn whoever_believes_a_round_with_a_flipped_bit_is_still_heard_by_an_empty_replic
             "{round}"
         );
     }
+}
+
+/// Otherwise the follower would wait for a leader of that ballot for ever, fetch every value, and send clients there.
+#[test]
+fn a_leader_is_told_of_a_wrong_ballot_that_a_follower_has_believed() {
+    let mut one = One::new(config(3));
+    let (real, wrong, next) = (ballot(1, 2), ballot(65, 2), ballot(66, 3));
+    one.receive(2, leading(wrong, 0));
+    assert_eq!(one.receive(2, leading(real, 0)), [to(&[2], reject(wrong))]);
+    one.receive(3, accept(next, 1, 0, value("a")));
+    one.receive(3, leading(next, 1));
+    assert_eq!(one.chosen, [(Slot(1), value("a"))]);
+    assert_eq!(one.replica.leader(), Some(ReplicaId(3)));
 }
 
 #[test]

@@ -299,11 +299,7 @@ pub const BUGS: &[Bug] = &[
         "a deposed leader's heartbeats are followed",
         "a follower listens to whoever says that it leads, whatever its ballot",
         LIVENESS,
-        &[edit(
-            FOLLOWING,
-            "if «ballot < self.acceptor.promised()» {",
-            "false",
-        )],
+        &[edit(FOLLOWING, "if «ballot < promised» {", "false")],
     ),
     Bug::blind(
         "candidates back off for the same time",
