@@ -6,6 +6,7 @@ mod queries;
 mod routing;
 mod runs;
 mod session;
+mod window;
 
 pub use event::{Event, SessionCounters, SessionError, SubmitError};
 pub use runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};

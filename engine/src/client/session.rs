@@ -19,6 +19,7 @@ use super::event::{Event, SessionCounters, SessionError, SubmitError};
 use super::queries::PendingQueries;
 use super::routing::Routing;
 use super::runs::{OUTSTANDING_BYTES_MAX, Run, Runs};
+use super::window::Window;
 use held::HeldCommands;
 
 pub use answers::BUSY_NS_MAX;
@@ -80,11 +81,7 @@ pub struct Session {
     /// Where the last resend started, if nothing has been acknowledged since.
     resent_from: Option<CommandNumber>,
     paused_until: Option<Time>,
-    /// Commands that may be under way: as many as the target accepted when it was last busy, plus some for each reply
-    /// since.
-    window: u64,
-    /// The same without what silence has taken from it. That says nothing about how much the target takes in.
-    intake: u64,
+    window: Window,
     /// The last time anything came back, or when sending started.
     waiting_since: Time,
     retry_factor: u64,
@@ -95,6 +92,8 @@ pub struct Session {
     attaching: bool,
     /// Nothing has come back for too long: until something does, only the oldest request is sent.
     probing: bool,
+    /// See [`Session::take_wish_for_others`].
+    wishes_others: bool,
     events: Queue<Event>,
     counters: SessionCounters,
 }
@@ -119,13 +118,13 @@ impl Session {
             sent_below: first,
             resent_from: None,
             paused_until: None,
-            window: u64::MAX,
-            intake: u64::MAX,
+            window: Window::UNLIMITED,
             waiting_since: Time::default(),
             retry_factor: 1,
             attach_due: false,
             attaching: false,
             probing: false,
+            wishes_others: false,
             events: Queue::default(),
             counters: SessionCounters::default(),
         }
@@ -186,8 +185,9 @@ impl Session {
     /// How many more commands can be sent at once. A busy leader takes in only so many, and others that are submitted
     /// wait here for those before them.
     pub fn room(&self) -> u64 {
-        let intake = self.intake.min(u64::from(self.config.outstanding_max));
-        intake.saturating_sub(self.outstanding())
+        let outstanding_max = u64::from(self.config.outstanding_max);
+        let capacity = self.window.capacity.min(outstanding_max);
+        capacity.saturating_sub(self.outstanding())
     }
 
     /// The session's id, while it is open.
@@ -231,6 +231,12 @@ impl Session {
     /// The next event.
     pub fn event(&mut self) -> Option<Event> {
         self.events.pop_front()
+    }
+
+    /// Whether the connected replicas have kept silent or refused queries for too long since the last call. They may be cut off from
+    /// the leader, so a caller that is not connected to all replicas should call the others.
+    pub fn take_wish_for_others(&mut self) -> bool {
+        std::mem::take(&mut self.wishes_others)
     }
 
     /// There is another replica, and its address is known.
@@ -299,8 +305,9 @@ impl Session {
         self.try_other_reader(now);
         if self.retry_at().is_some_and(|at| now >= at) {
             self.counters.retries += 1;
+            self.wishes_others = true;
             self.retry_factor = (self.retry_factor * 2).min(RETRY_FACTOR_MAX);
-            self.window = self.window.min(self.on_the_way() / 2).max(1);
+            self.window.on_silence(self.on_the_way());
             // A stalled leader already has all the requests, and another replica could only send the session back to
             // it.
             self.probing = true;
@@ -395,8 +402,9 @@ impl Session {
     }
 
     fn has_request_to_send(&self) -> bool {
-        let window = if self.probing { 1 } else { self.window };
-        self.cursor < self.runs.next() && self.on_the_way() < window
+        let sent = self.on_the_way();
+        let has_room = sent < self.window.sendable && (sent == 0 || !self.probing);
+        self.cursor < self.runs.next() && has_room
     }
 
     fn next_request(&mut self, session: SessionId) -> Frame {

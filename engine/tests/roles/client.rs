@@ -67,17 +67,17 @@ fn silence_leaves_the_room_for_commands_as_it_was() {
     client.submit(start, ONE, 1).unwrap();
     client.tick(Time(500 * MS));
     assert_eq!((client.counters().retries, client.room()), (1, 9));
+    assert!(client.take_wish_for_others());
 }
 
-/// A retry makes the client library call the replicas that it is not connected to.
 #[test]
-fn queries_that_a_minority_keeps_refusing_count_as_a_retry_as_silence_would() {
+fn queries_that_a_minority_keeps_refusing_have_other_replicas_called_as_silence_would() {
     let mut client = Session::reader(config(ReadMode::Follower));
     for replica in [1, 2] {
         client.on_connected(Time(0), ReplicaId(replica));
     }
     let first = client.query(Time(0), ONE, 1).unwrap();
-    let retries = (0..=100).map(|nth| {
+    let wishes = (0..=100).map(|nth| {
         let now = Time(nth * 10 * MS);
         client.tick(now);
         let (asked, _) = client.poll(now).expect("the pause is over");
@@ -88,7 +88,8 @@ fn queries_that_a_minority_keeps_refusing_count_as_a_retry_as_silence_would() {
             reason,
         });
         client.on_message(now, asked, refusal);
-        client.counters().retries
+        client.take_wish_for_others()
     });
-    assert!(retries.eq((0..=100).map(|nth| nth / 50)));
+    assert!(wishes.eq((0..=100).map(|nth| nth == 50 || nth == 100)));
+    assert_eq!(client.counters().retries, 0, "nothing timed out");
 }

@@ -326,12 +326,11 @@ impl Core {
         }
     }
 
-    /// If a session has to try again after this, the leader may be elsewhere.
+    /// Tells a session something, after which it may doubt that the leader is where it was.
     fn step(&mut self, at: usize, step: impl FnOnce(&mut Session)) {
         let session = &mut self.member(at).session;
-        let retries = session.counters().retries;
         step(session);
-        self.news.is_lost |= session.counters().retries > retries;
+        self.news.is_lost |= session.take_wish_for_others();
         self.note(at);
     }
 

@@ -9,9 +9,6 @@ use super::{Phase, Session};
 
 /// The longest delay that a busy replica can impose.
 pub const BUSY_NS_MAX: u64 = 4_000_000_000;
-/// The window grows by one for every this many answered commands. If it grew faster, many commands would be refused as busy,
-/// and would have to wait twice.
-const WINDOW_GROWTH: u64 = 16;
 
 impl Session {
     pub(super) fn on_opened(&mut self, now: Time, from: ReplicaId, token: u64, session: SessionId) {
@@ -70,9 +67,7 @@ impl Session {
     fn acknowledge(&mut self, now: Time, end: CommandNumber, count: u64) {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
-        for limit in [&mut self.window, &mut self.intake] {
-            *limit = limit.saturating_add(count / WINDOW_GROWTH + 1);
-        }
+        self.window.on_answered(count);
         self.progress(now);
     }
 
@@ -124,9 +119,7 @@ impl Session {
                 // A refusal as busy shows that the replica is alive.
                 self.wait_from(now);
                 self.rewind(refused.expected);
-                // Sending more than it has room for would only be refused again.
-                self.window = self.on_the_way().max(1);
-                self.intake = self.window;
+                self.window.on_busy(self.on_the_way());
                 // Requests sent after the refused one will be refused because of the gap. That has been dealt with
                 // already.
                 self.resent_from = Some(self.cursor);

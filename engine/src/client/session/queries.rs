@@ -89,6 +89,7 @@ impl Session {
     pub(super) fn try_other_reader(&mut self, now: Time) {
         if self.reader_retry_at().is_some_and(|at| now >= at) {
             self.counters.retries += 1;
+            self.wishes_others = true;
             self.ask_next(now);
         }
     }
@@ -120,8 +121,7 @@ impl Session {
             }
             Reason::NotLeader | Reason::NotCurrent if self.config.reads.is_for_any_replica() => {
                 // All those that are connected may belong to a minority.
-                let is_lost = self.queries.on_not_current(now, self.config.retry_after_ns);
-                self.counters.retries += u64::from(is_lost);
+                self.wishes_others |= self.queries.on_not_current(now, self.config.retry_after_ns);
                 self.ask_next(now);
                 self.queries.on_busy(now, unanswered.first, NOT_CURRENT_NS);
             }

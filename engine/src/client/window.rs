@@ -1,0 +1,38 @@
+//! How many commands a session may have under way.
+
+/// Both limits grow by one for every this many answered commands. If they grew faster, many commands would be refused as busy, and
+/// would have to wait twice.
+const ANSWERS_PER_GROWTH: u64 = 16;
+
+/// A refusal shows how much a leader takes in. Silence does not, so it only holds back what is sent, and not what is submitted.
+#[derive(Clone, Copy, Debug)]
+pub struct Window {
+    /// As many commands as the leader had accepted when it was last busy, plus some for each reply since.
+    pub capacity: u64,
+    /// How many may be sent: the capacity, or less after silence.
+    pub sendable: u64,
+}
+
+impl Window {
+    pub const UNLIMITED: Window = Window {
+        capacity: u64::MAX,
+        sendable: u64::MAX,
+    };
+
+    /// The leader has `accepted` so many commands and refused the next one. To send more would only get them refused again.
+    pub fn on_busy(&mut self, accepted: u64) {
+        self.capacity = accepted.max(1);
+        self.sendable = self.capacity;
+    }
+
+    /// Nothing has come back for the commands that were `sent`.
+    pub fn on_silence(&mut self, sent: u64) {
+        self.sendable = self.sendable.min(sent / 2).max(1);
+    }
+
+    pub fn on_answered(&mut self, count: u64) {
+        let growth = count / ANSWERS_PER_GROWTH + 1;
+        self.capacity = self.capacity.saturating_add(growth);
+        self.sendable = self.sendable.saturating_add(growth);
+    }
+}
