@@ -2,8 +2,8 @@
 //! root; where that or a loop device is missing, a line says so and nothing is tested.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use synod_node::metrics;
 
+use crate::common::mount::{Mount, tool};
 use crate::common::{Files, Replica, directory, one_at_a_time, run, synod, wait_until};
 
 const REPLICAS: u8 = 5;
@@ -30,26 +31,15 @@ const GAIN_BYTES_MAX: u64 = 80 << 20;
 const TABLES: &str = "[limits]\ncache_bytes_max = 4194304\nintake_bytes_max = 4194304\n";
 
 /// A mounted file system of its own. Dropped, it goes on and goes away, whatever the test came to.
-struct Disk(PathBuf);
+struct Disk(Mount);
 
 impl Disk {
     fn make(directory: &Path) -> Result<Disk, String> {
-        if !rustix::process::geteuid().is_root() {
-            return Err("it needs root".to_owned());
-        }
-        let (image, mount) = (directory.join("disk.img"), directory.join("disk"));
-        std::fs::File::create(&image)
-            .and_then(|file| file.set_len(DISK_BYTES))
-            .and_then(|()| std::fs::create_dir(&mount))
-            .map_err(|error| error.to_string())?;
-        let text = |path: &Path| path.to_str().expect("utf-8").to_owned();
-        tool(&["mkfs.ext4", "-q", &text(&image)])?;
-        tool(&["mount", "-o", "loop", &text(&image), &text(&mount)])?;
-        Ok(Disk(mount))
+        Mount::new(directory, &["mkfs.ext4", "-q"], DISK_BYTES).map(Disk)
     }
 
     fn freeze(&self, flag: &str) -> Result<(), String> {
-        tool(&["fsfreeze", flag, self.0.to_str().expect("utf-8")])
+        tool(&["fsfreeze", flag, self.0.path().to_str().expect("utf-8")])
     }
 }
 
@@ -57,19 +47,7 @@ impl Drop for Disk {
     fn drop(&mut self) {
         // Frozen it can't be unmounted; thawed twice is no harm.
         let _ = self.freeze("--unfreeze");
-        let _ = tool(&["umount", self.0.to_str().expect("utf-8")]);
     }
-}
-
-fn tool(words: &[&str]) -> Result<(), String> {
-    let output = Command::new(words[0]).args(&words[1..]).output();
-    let output = output.map_err(|error| format!("{}: {error}", words[0]))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    output
-        .status
-        .success()
-        .then_some(())
-        .ok_or_else(|| format!("{words:?}: {said}"))
 }
 
 /// Clients that overwrite a key each, one command after the other, until told to stop.
@@ -137,13 +115,18 @@ fn leader(files: &Files, except: &[u8]) -> Option<u8> {
         .find(|id| status.counter(*id, metrics::LEADING) == Some(1))
 }
 
-/// Starts all, the last one on the disk that can freeze, and sees to it that another one leads.
-fn start(files: &Files) -> Vec<Option<Replica>> {
-    let toml = std::fs::read_to_string(files.config(FROZEN)).expect("written");
-    let own = format!("data = \"data-{FROZEN}\"");
+/// Puts the data directory of a replica on the disk that can freeze.
+fn move_to_disk(files: &Files, id: u8) {
+    let toml = std::fs::read_to_string(files.config(id)).expect("written");
+    let own = format!("data = \"data-{id}\"");
     let moved = toml.replace(&own, "data = \"disk/data\"");
     assert_ne!(toml, moved);
-    std::fs::write(files.config(FROZEN), moved).expect("written");
+    std::fs::write(files.config(id), moved).expect("written");
+}
+
+/// Starts all, the last one on the disk that can freeze, and sees to it that another one leads.
+fn start(files: &Files) -> Vec<Option<Replica>> {
+    move_to_disk(files, FROZEN);
     let mut replicas: Vec<Option<Replica>> =
         (1..FROZEN).map(|id| Some(files.start(id, true))).collect();
     wait_until("nobody leads", || leader(files, &[]).is_some());
@@ -222,6 +205,30 @@ fn a_frozen_disk_of_a_follower_costs_bounded_memory_and_the_others_nothing() {
     assert_eq!(hash(FROZEN), hash(second));
     drop(replicas);
     drop(disk);
+}
+
+#[test]
+#[ignore = "needs root and loop devices; see CONTRIBUTING.md"]
+fn a_replica_that_is_stopped_says_that_it_waits_for_its_disk() {
+    let directory = directory();
+    let disk = Disk::make(directory.path()).expect("a disk that can freeze");
+    let files = Files::make(directory.path(), 1);
+    move_to_disk(&files, 1);
+    let replica = files.start(1, true);
+    assert_eq!(files.client(&["put", "k", "v"]).code, Some(0));
+    disk.freeze("--freeze").expect("it froze");
+    std::thread::scope(|scope| {
+        let stopping = scope.spawn(|| replica.stop());
+        let log = || std::fs::read_to_string(files.log(1)).expect("its log");
+        let since = Instant::now();
+        while !log().contains("waits for its disk") && since.elapsed() < FROZEN_MAX {
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        let (said, has_ended) = (log(), stopping.is_finished());
+        disk.freeze("--unfreeze").expect("it thawed");
+        assert!(said.contains("waits for its disk") && !has_ended, "{said}");
+        assert_eq!(stopping.join().expect("it ends"), Some(0));
+    });
 }
 
 /// The same as a fault of `synod run`, which makes the disks itself.

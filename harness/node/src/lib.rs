@@ -99,6 +99,7 @@ mod error;
 pub mod event_loop;
 mod exposition;
 mod idle_spin;
+mod late_notice;
 mod leader_log;
 #[doc(hidden)]
 pub mod leadership;

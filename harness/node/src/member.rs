@@ -26,6 +26,7 @@ use crate::direct_loop::DirectNode;
 use crate::directory::{check_values, not_opened};
 use crate::event_loop::{Node, Opened};
 use crate::exposition::{self, Scrapes};
+use crate::late_notice::LateNotice;
 use crate::leader_log::LeaderLog;
 use crate::listener;
 use crate::metrics;
@@ -35,6 +36,9 @@ use crate::turn_watch::TurnWatch;
 
 /// A disk may take so long for what was written last. Whoever told the replica to end waits for it.
 const FINISH_MAX: Duration = Duration::from_secs(3);
+/// A write that the kernel has begun can't be taken back. Until it ends, no other process may open the data directory.
+const WAITS_FOR_DISK: &str = "this replica serves nobody any more, and waits for its disk: it ends when the writes that have begun \
+                              are finished or have failed";
 
 /// Links that can be given back in an orderly way.
 pub trait Links: Network {
@@ -258,6 +262,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
     async fn close(self) {
         let (wal, network, snapshots) = self.driver.into_parts();
         network.close().await;
+        let _notice = LateNotice::start(FINISH_MAX, WAITS_FOR_DISK);
         drop(snapshots);
         match wal.finish(FINISH_MAX) {
             Ok(true) => {}
