@@ -4,6 +4,7 @@ mod key;
 mod packets;
 mod records;
 
+use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use rustls::crypto::ring::cipher_suite::{
@@ -50,6 +51,15 @@ impl Cipher {
             true => self,
             false => Cipher::AesGcm,
         }
+    }
+}
+
+impl fmt::Display for Cipher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Cipher::Aegis => "AEGIS-128L",
+            Cipher::AesGcm => "AES-128-GCM",
+        })
     }
 }
 

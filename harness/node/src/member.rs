@@ -19,7 +19,7 @@ use synod_process::failure::usage;
 use synod_process::log;
 use synod_process::random::random_u64;
 use synod_storage::{DataDirectory, FileSnapshots, FileWal, OpenReport, OperatorLog, Replayed};
-use synod_transport::{DirectNetwork, Woken};
+use synod_transport::{Cipher, DirectNetwork, Woken};
 
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
@@ -389,6 +389,11 @@ pub fn summary(config: &ReplicaConfig, report: &OpenReport) -> String {
     for note in report.notes.iter().chain(&cautions) {
         tracing::warn!("{note}");
     }
+    let cipher = Cipher::from(file.transport.cipher.unwrap_or_default());
+    tracing::info!(
+        "connections use {} if the other end has it",
+        cipher.available()
+    );
     let engine = log_budget(synod_engine::budget::memory_budget(&config.engine));
     let transport = log_budget(listener::memory_budget(config));
     tracing::info!(
