@@ -56,15 +56,15 @@ impl Workspace {
             files.insert(library, text + "\npub mod planted;\n");
             files.insert(format!("{part}/src/planted.rs"), MODULE.to_string());
         }
-        workspace.copy(&root(), "");
+        workspace.copy(&root(), "", &files);
         for (file, text) in &files {
             write_news(&workspace.sources.join(file), text.as_bytes());
         }
         workspace
     }
 
-    /// Without what was built or measured.
-    fn copy(&self, root: &Path, folder: &str) {
+    /// Without what was built or measured, and without the files that are `replaced`: written twice, they would be built again.
+    fn copy(&self, root: &Path, folder: &str, replaced: &BTreeMap<String, String>) {
         for item in std::fs::read_dir(root.join(folder)).expect("the workspace can be listed") {
             let item = item.expect("an item of the workspace");
             let name = item.file_name();
@@ -75,8 +75,8 @@ impl Workspace {
             let path = Path::new(folder).join(name);
             let kind = item.file_type().expect("its type");
             if kind.is_dir() {
-                self.copy(root, &path.to_string_lossy());
-            } else if kind.is_file() {
+                self.copy(root, &path.to_string_lossy(), replaced);
+            } else if kind.is_file() && !replaced.contains_key(&*path.to_string_lossy()) {
                 let content = std::fs::read(item.path()).expect("a file of the workspace");
                 write_news(&self.sources.join(path), &content);
             }
@@ -173,4 +173,15 @@ pub fn limited_test(program: &Path, switches: &str, cpu_seconds: u64) -> Command
     let mut command = limited(Path::new("timeout"), switches, cpu_seconds);
     command.arg((20 * cpu_seconds).to_string()).arg(program);
     command
+}
+
+#[test]
+fn a_copy_that_is_made_again_has_nothing_to_build_again() {
+    let [first, second] = [(); 2].map(|()| {
+        let copy = Workspace::new("made-again", BTreeMap::new());
+        let library = copy.sources.join("engine/src/lib.rs");
+        let written = library.metadata().and_then(|file| file.modified());
+        written.expect("it was copied")
+    });
+    assert_eq!(first, second);
 }
