@@ -1,6 +1,7 @@
 //! The event loop: what it asks the WAL to read, for whom, and what it answers.
 
 mod order;
+mod snapshots;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

@@ -446,7 +446,7 @@ fn a_snapshot_that_is_lost_below_the_floor_makes_the_next_one_due_and_so_does_wh
     assert!(one.snapshot_due());
 }
 
-fn snapshot(slot: u64) -> SnapshotInfo {
+pub fn snapshot(slot: u64) -> SnapshotInfo {
     SnapshotInfo {
         slot: Slot(slot),
         bytes: 10,

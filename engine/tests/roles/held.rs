@@ -176,8 +176,10 @@ fn a_client_is_told_before_the_disk_has_it_and_its_query_waits_for_that() {
         count: 1,
         queries: run(&KvCommand::Get { key: b"k" }),
     });
-    // The disk is done in the turn in which the query comes.
-    let answers = lone.turn(vec![query]);
+    lone.disk_hangs = true;
+    assert_eq!(lone.turn(vec![query]), []);
+    lone.disk_hangs = false;
+    let answers = lone.turn(Vec::new());
     let [ServerMessage::Replies(_), ServerMessage::Answers(answers)] = &answers[..] else {
         panic!("{answers:?}");
     };

@@ -5,18 +5,20 @@ use bytes::Bytes;
 use synod_engine::driver::Driver;
 use synod_engine::ids::{ClientId, Time};
 use synod_engine::machine::KvMachine;
-use synod_engine::memory::{Outbox, VolatileWal};
+use synod_engine::memory::Outbox;
 use synod_engine::metrics::{Metric, Readings};
 use synod_engine::recovery::{DiskSummary, Recovery};
 use synod_engine::seams::Arrival;
 use synod_engine::snapshot::NoSnapshots;
 use synod_engine::wire::client::{ClientMessage, ServerMessage};
 
+use super::doubles::disk::DiskHandle;
 use super::one::{MS, config};
 
-/// A cluster of one with a key-value store. What a turn writes is durable in the next one.
+/// A cluster of one with a key-value store. What a turn writes is durable in the next one, unless the disk hangs.
 pub struct Lone {
-    pub driver: Driver<VolatileWal, Outbox, KvMachine>,
+    pub driver: Driver<DiskHandle, Outbox, KvMachine>,
+    pub disk_hangs: bool,
     now: Time,
 }
 
@@ -27,13 +29,14 @@ impl Lone {
         let recovery = Recovery::new(config(1), KvMachine::default());
         let driver = recovery.start(
             Time(0),
-            VolatileWal::default(),
+            DiskHandle::default(),
             Outbox::default(),
             NoSnapshots::default(),
             DiskSummary::default(),
         );
         Lone {
             driver: driver.expect("nothing was trimmed"),
+            disk_hangs: false,
             now: Time(0),
         }
     }
@@ -49,6 +52,10 @@ impl Lone {
 
     pub fn turn(&mut self, messages: Vec<ClientMessage>) -> Vec<ServerMessage> {
         self.now = self.now.plus(MS);
+        if !self.disk_hangs {
+            let mut disk = self.driver.wal_mut().0.borrow_mut();
+            disk.durable = disk.submitted;
+        }
         let arrival = |message: ClientMessage| Arrival::Client {
             client: CLIENT,
             frame: message.encode().slice(4..),

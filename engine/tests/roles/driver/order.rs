@@ -12,16 +12,22 @@ fn thrifty() -> (Fixture, Ballot) {
     config.timers.thrift_ns = 4 * MS;
     let (mut one, own) = One::established(config);
     one.receive(3, promise(own, 0, &[]));
-    let state = State::at(Slot(1), LogMachine::default(), Sessions::default());
-    let world = Handle::default();
-    let (wal, network) = (world.clone(), world.clone());
-    let driver = Driver::new(one.replica, state, wal, network, NoSnapshots::default());
-    let mut fixture = Fixture { driver, world };
+    let mut fixture = around(one);
     fixture.turn(0, Vec::new());
     assert_eq!(recipients(&mut fixture, 0, vec![open(1)]), [2, 3]);
     let answers = [2, 3].map(|from| arrival(from, &accepted(own, 2)));
     recipients(&mut fixture, 1, answers.into());
     (fixture, own)
+}
+
+/// The event loop around a replica whose chosen slots hold no commands.
+fn around(one: One) -> Fixture {
+    let applied = one.replica.commit_index();
+    let state = State::at(applied, LogMachine::default(), Sessions::default());
+    let world = Handle::default();
+    let (wal, network) = (world.clone(), world.clone());
+    let driver = Driver::new(one.replica, state, wal, network, NoSnapshots::default());
+    Fixture { driver, world }
 }
 
 fn open(token: u64) -> Arrival {
@@ -65,4 +71,15 @@ fn a_backlog_leaves_after_the_write_and_the_replies() {
     assert_eq!(recipients(&mut fixture, 4, arrivals), [2, 3, 3]);
     let expected = ["send", "flush_peers", "submit", "reply", "send", "send"];
     assert_eq!(fixture.world.0.borrow().calls, expected);
+}
+
+/// Until then, its table lacks the sessions and commands of the slots that it has recovered.
+#[test]
+fn a_new_leader_admits_nothing_before_it_has_applied_what_is_chosen() {
+    let (one, own) = One::elected(config(3));
+    let mut fixture = around(one);
+    let established = vec![arrival(2, &accepted(own, 1)), open(1)];
+    assert_eq!(recipients(&mut fixture, 0, established), [0; 0]);
+    assert!(fixture.driver.replica().serves());
+    assert_eq!(recipients(&mut fixture, 1, vec![open(1)]), [2]);
 }
