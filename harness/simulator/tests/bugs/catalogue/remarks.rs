@@ -65,7 +65,7 @@ pub const REMARKS: &[(&str, &str)] = &[
     ),
     (
         "a lane that waited for room is forgotten",
-        "No simulated cluster sends enough to fill the room for what arrives. `frames_that_wait_are_read_…` fails with it, but was made to only after this hunt.",
+        "No simulated cluster sends enough to fill the room for what arrives.",
     ),
     (
         "the room for values leaks",
