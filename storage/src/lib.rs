@@ -37,6 +37,7 @@ pub mod snapshot;
 pub mod wal;
 
 mod allocator;
+mod checked_copy;
 mod clean_stop;
 mod data_directory;
 mod directory;

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot};
 use synod_engine::message::{Accept, Record};
 
+use crate::checked_copy::checked_copy;
 use crate::format::{SegmentIdentity, u32_at, u64_at};
 
 const HEAD_BYTES: usize = 24;
@@ -56,37 +57,38 @@ pub fn slot_of(record: &Record) -> Option<(Slot, usize)> {
 pub fn put(out: &mut [u8], identity: SegmentIdentity, lsn: Lsn, record: &Record) -> usize {
     let total = encoded_bytes(record);
     let out = &mut out[..total];
-    let (kind, replica) = match record {
+    let mut put_fields = |fields: &[u64]| {
+        for (place, field) in out[HEAD_BYTES..].chunks_exact_mut(8).zip(fields) {
+            place.copy_from_slice(&field.to_le_bytes());
+        }
+    };
+    let (kind, replica, value): (_, _, &[u8]) = match record {
         Record::Promised { ballot } => {
-            out[24..32].copy_from_slice(&ballot.round.to_le_bytes());
-            (PROMISED, ballot.replica.0)
+            put_fields(&[ballot.round]);
+            (PROMISED, ballot.replica.0, &[])
         }
         Record::Settled { ballot, chosen } => {
-            out[24..32].copy_from_slice(&ballot.round.to_le_bytes());
-            out[32..40].copy_from_slice(&chosen.0.to_le_bytes());
-            (SETTLED, ballot.replica.0)
+            put_fields(&[ballot.round, chosen.0]);
+            (SETTLED, ballot.replica.0, &[])
         }
         Record::Accepted(accept) => {
-            out[24..32].copy_from_slice(&accept.ballot.round.to_le_bytes());
-            out[32..40].copy_from_slice(&accept.slot.0.to_le_bytes());
-            out[40..48].copy_from_slice(&accept.commit_index.0.to_le_bytes());
-            out[48..].copy_from_slice(&accept.value);
-            (ACCEPTED, accept.ballot.replica.0)
+            put_fields(&[accept.ballot.round, accept.slot.0, accept.commit_index.0]);
+            (ACCEPTED, accept.ballot.replica.0, &accept.value)
         }
         Record::Chosen { slot, value } => {
-            out[24..32].copy_from_slice(&slot.0.to_le_bytes());
-            out[32..].copy_from_slice(value);
-            (CHOSEN, 0)
+            put_fields(&[slot.0]);
+            (CHOSEN, 0, value)
         }
         Record::Trimmed { floor } => {
-            out[24..32].copy_from_slice(&floor.0.to_le_bytes());
-            (TRIMMED, 0)
+            put_fields(&[floor.0]);
+            (TRIMMED, 0, &[])
         }
     };
     out[..4].copy_from_slice(&((total - HEAD_BYTES) as u32).to_le_bytes());
     out[8..16].copy_from_slice(&lsn.0.to_le_bytes());
     out[16..24].copy_from_slice(&[kind, replica, 0, 0, 0, 0, 0, 0]);
-    let crc = checksum(out, identity);
+    let (front, place) = out.split_at_mut(total - value.len());
+    let crc = checked_copy(value, place, checksum(front, identity));
     out[4..8].copy_from_slice(&crc.to_le_bytes());
     total
 }
