@@ -1,6 +1,7 @@
 //! The engine's memory budget: every queue, window, table and buffer by name. The state machine is not included: its
 //! size is up to the application, and it exists twice for a moment when a snapshot is installed.
 
+use crate::checked_values::CHECKED_BYTES_MAX;
 use crate::config::{Config, READS_WAITING_MAX, SNAPSHOT_PARTS_AHEAD, unsynced_with_promises_max};
 use crate::message::SNAPSHOT_PART_BYTES_MAX;
 use crate::paxos::cache::CACHE_SLOTS_MAX;
@@ -31,6 +32,7 @@ pub fn memory_budget(config: &Config) -> Vec<(&'static str, u64)> {
             config.accept_ahead_bytes_max() as u64,
         ),
         ("cache_bytes_max", limits.cache_bytes_max as u64),
+        ("checked_values", CHECKED_BYTES_MAX as u64),
         ("slot_entries", slots * SLOT_BYTES),
         (
             "unsynced_bytes_max",

@@ -129,6 +129,7 @@
 pub mod admission;
 pub mod batch;
 pub mod budget;
+mod checked_values;
 pub mod client;
 pub mod config;
 mod disk_summary;

@@ -1,9 +1,10 @@
 //! The replicated state: equal on every replica after the same slots.
 
 use crate::batch;
+use crate::checked_values::CheckedValues;
 use crate::entry::Entry;
 use crate::ids::Slot;
-use crate::message::{StateHash, Value};
+use crate::message::{Accept, Record, StateHash, Value};
 use crate::reply::Scratch;
 use crate::seams::StateMachine;
 use crate::sessions::{ApplyOutcome, Sessions};
@@ -21,6 +22,7 @@ pub struct State<M> {
     pub values_malformed: u64,
     /// Also counts the replies.
     pub scratch: Scratch,
+    checked: CheckedValues,
 }
 
 impl<M: StateMachine> State<M> {
@@ -37,6 +39,7 @@ impl<M: StateMachine> State<M> {
             applied,
             values_malformed: 0,
             scratch: Scratch::default(),
+            checked: CheckedValues::default(),
         }
     }
 
@@ -55,16 +58,23 @@ impl<M: StateMachine> State<M> {
         }
     }
 
+    /// The value of this record has just been written, and will probably be applied. To say so makes that cheaper, and changes nothing else.
+    pub fn check_early(&mut self, record: &Record) {
+        if let Record::Accepted(Accept { value, .. }) | Record::Chosen { value, .. } = record {
+            self.checked.check(value);
+        }
+    }
+
     /// Applies the next slot and passes the outcome of each entry to `done`. A malformed value has no effect.
     pub fn apply(&mut self, slot: Slot, value: Value, mut done: impl FnMut(&Entry, ApplyOutcome)) {
         assert_eq!(slot, self.applied.next(), "slots are applied in order");
         self.applied = slot;
-        let Ok(entries) = batch::entries(value) else {
+        if !self.checked.take(&value) && batch::check(&value).is_err() {
             self.values_malformed += 1;
             return;
-        };
+        }
         self.scratch.begin_slot();
-        for (index, entry) in entries.enumerate() {
+        for (index, entry) in batch::checked_entries(value).enumerate() {
             let outcome =
                 self.sessions
                     .apply(slot, index, &entry, &mut self.machine, &mut self.scratch);

@@ -1,5 +1,7 @@
 //! One replica: a protocol between Synod's door, WAL, sessions and links.
 
+mod report;
+
 use std::collections::VecDeque;
 use std::future::Future;
 
@@ -12,14 +14,12 @@ use synod_engine::entry::Entry;
 use synod_engine::ids::{
     ClientId, CommandNumber, Lsn, MachineName, ReplicaId, SessionId, Slot, Time,
 };
-use synod_engine::metrics::{self, Readings, Report};
 use synod_engine::output::Leadership;
 use synod_engine::seams::{Arrival, Network, StateMachine, Wal, WalError};
 use synod_engine::state::State;
 use synod_engine::status::StatusQueue;
 use synod_engine::wire::client::{
-    ClientMessage, Queries, REQUEST_HEADER_BYTES, Reason, Refused, ReplicaStatus, Request,
-    ServerMessage,
+    ClientMessage, Queries, REQUEST_HEADER_BYTES, Reason, Refused, Request, ServerMessage,
 };
 use synod_node::event_loop::Node;
 use synod_node::member::Links;
@@ -101,6 +101,9 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
     }
 
     fn take(&mut self, now: Time, arrival: Arrival) {
+        if let Arrival::Client { frame, .. } = &arrival {
+            self.batcher.note_frame(frame);
+        }
         match arrival {
             Arrival::Peer { from, frame } => {
                 if self.protocol.receive(from, frame).is_err() {
@@ -351,83 +354,6 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
         }
         Ok(())
     }
-
-    fn report_status(&mut self, now: Time) {
-        let waiting = self.status.take(now);
-        if waiting.is_empty() {
-            return;
-        }
-        let frame = ServerMessage::StatusReply(self.status()).encode();
-        for client in waiting {
-            self.network.reply(client, frame.clone());
-        }
-    }
-
-    fn status(&self) -> ReplicaStatus {
-        ReplicaStatus {
-            replica: self.id,
-            machine: self.machine,
-            leading: self.serving,
-            leader: self.announced.leader,
-            ballot: self.announced.ballot,
-            commit_index: self.protocol.commit_index(),
-            applied: self.state.applied(),
-            state_hash: self.state.machine.hash(),
-            metrics: Readings::of(|report| self.report_metrics(report)),
-            ..ReplicaStatus::default()
-        }
-    }
-
-    fn report_metrics(&self, report: &mut Report<'_>) {
-        let leadership = &self.announced;
-        let leader = leadership.leader.map_or(0, |leader| u64::from(leader.0));
-        let sessions = &self.state.sessions.counters;
-        let admission = &self.admission.counters;
-        for (metric, value) in [
-            (metrics::LEADING, u64::from(self.serving)),
-            (metrics::LEADER, leader),
-            (metrics::BALLOT_ROUND, leadership.ballot.round),
-            (metrics::COMMIT_INDEX, self.protocol.commit_index().0),
-            (metrics::APPLIED, self.state.applied().0),
-            (metrics::LSN_APPENDED, self.out.appended().0),
-            (metrics::LSN_DURABLE, self.durable.0),
-            (metrics::INTAKE_BYTES, self.batcher.bytes() as u64),
-            (metrics::WINDOW_SLOTS, self.in_flight.len() as u64),
-            (metrics::SESSIONS, self.state.sessions.len() as u64),
-            (metrics::APPLIED_COMMANDS, sessions.commands_applied),
-            (metrics::DUPLICATES_SKIPPED, sessions.duplicates_skipped),
-            (metrics::GAPS_SKIPPED, sessions.gaps_skipped),
-            (metrics::UNKNOWN_SKIPPED, sessions.unknown_skipped),
-            (metrics::SESSIONS_OPENED, sessions.sessions_opened),
-            (metrics::SESSIONS_EVICTED, sessions.sessions_evicted),
-            (metrics::SESSIONS_REFUSED, sessions.sessions_refused),
-            (metrics::SESSIONS_CLOSED, sessions.sessions_closed),
-            (metrics::REQUESTS_ADMITTED, admission.requests_admitted),
-            (metrics::REQUESTS_REPEATED, admission.requests_repeated),
-            (metrics::REFUSED_BUSY, admission.refused_busy),
-            (metrics::QUERIES_ANSWERED, self.reads.answered()),
-            (metrics::REFUSED_GAP, admission.refused_gap),
-            (metrics::REFUSED_NOT_LEADER, admission.refused_not_leader),
-            (
-                metrics::REFUSED_UNKNOWN_SESSION,
-                admission.refused_unknown_session,
-            ),
-            (
-                metrics::REFUSED_NOT_ATTACHED,
-                admission.refused_not_attached,
-            ),
-            (metrics::REFUSED_OVER_LIMIT, admission.refused_over_limit),
-            (metrics::TURNS, self.counters.turns),
-            (metrics::PROPOSALS, self.counters.proposals),
-            (metrics::LEADERSHIPS, self.counters.leaderships),
-            (metrics::FRAMES_MALFORMED, self.counters.frames_malformed),
-        ] {
-            report(metric, value);
-        }
-        self.protocol.report_metrics(report);
-        self.wal.report_metrics(report);
-        self.network.report_metrics(report);
-    }
 }
 
 impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
@@ -457,10 +383,13 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
             self.network.send(to, lane, frame);
         }
         self.network.flush_peers();
-        for (lsn, record) in self.out.records.drain(..) {
-            self.wal.append(lsn, &record);
+        for (lsn, record) in &self.out.records {
+            self.wal.append(*lsn, record);
         }
         self.wal.submit();
+        for (_, record) in self.out.records.drain(..) {
+            self.state.check_early(&record);
+        }
         self.apply();
         self.answer_queries();
         self.follow_leadership();
