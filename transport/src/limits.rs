@@ -6,7 +6,7 @@ use synod_engine::wire::Lane;
 use crate::endpoint::{CLIENT_WINDOW_BYTES_MAX, CLIENT_WINDOW_BYTES_MIN, CONNECTION_BYTES_MAX};
 use crate::gso::PACKETS_MAX;
 use crate::handshake::{HANDSHAKE_MS, PATIENT_HANDSHAKE_MS};
-use crate::paths::PACKET_BYTES_MAX;
+use crate::paths::{FRAGMENT_HEADER_BYTES, FRAGMENTS_MAX, PACKET_BYTES_MAX};
 use crate::version::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, Version};
 
 const KIB: usize = 1024;
@@ -18,13 +18,14 @@ const CONNECTION_STATE_BYTES: usize = 128 * KIB;
 /// its windows and queues.
 const CLIENT_STATE_BYTES: usize = 48 * KIB;
 
-/// The default rate from which fragments are sent. At it, a packet of the largest size leaves every other millisecond.
+/// The default rate from which fragments are sent. At it, a packet of the largest size leaves every four milliseconds.
 pub const FRAGMENTS_FROM_BYTES_PER_S: u64 = 8_000_000;
 /// The fragments of a packet leave together, and nearly always arrive together. So few packets are unfinished at a time, and the
 /// oldest one gives way to another.
 pub const UNFINISHED_PACKETS_MAX: usize = 64;
 /// The memory for them, which strangers can fill.
-pub const REASSEMBLY_BYTES_MAX: usize = UNFINISHED_PACKETS_MAX * PACKET_BYTES_MAX as usize;
+pub const REASSEMBLY_BYTES_MAX: usize =
+    UNFINISHED_PACKETS_MAX * (PACKET_BYTES_MAX as usize + FRAGMENTS_MAX * FRAGMENT_HEADER_BYTES);
 
 /// The limits of a replica's transport.
 #[derive(Clone, Debug, PartialEq, Eq)]

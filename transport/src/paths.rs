@@ -27,8 +27,12 @@ const HOSTS_MAX: usize = 1_024;
 /// of [`ETHERNET_MTU`].
 const PROBE_BYTES_PER_S: u64 = 2 * 1024 * 1024;
 
-/// The largest packet that is sent in fragments, thirteen of them. Larger ones would save little more, and lose more at once.
-pub const PACKET_BYTES_MAX: u16 = 18_670;
+/// The largest packet that is sent in fragments. Two of them fill a train of 44 datagrams. Larger ones would lose more at once.
+pub const PACKET_BYTES_MAX: u16 = 31_830;
+/// No path needs more fragments for it.
+pub const FRAGMENTS_MAX: usize = 32;
+/// What each of them has besides its part of the packet.
+pub const FRAGMENT_HEADER_BYTES: usize = 5;
 
 /// Which packet sizes a connection tries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,11 +7,22 @@
 //!
 //! `packet` tells consecutive packets of a sender apart, `index` counts the fragments of one from 0, and the length is little-endian.
 //! None of this is authenticated. QUIC checks the whole packet, and drops one that was put together wrongly.
+//!
+//! Neither end moves a packet to make room for the headers. Each one is written over five of its bytes, which are appended to it:
+//!
+//! ```text
+//! packet     aaaaa bbbbbbbbbbbbbbbbbbbb ccccc dddddd
+//! fragments  HEAD0 bbbbbbbbbbbbbbbbbbbb HEAD1 dddddd aaaaa ccccc
+//! ```
+
+use std::ops::Range;
+
+use crate::paths::FRAGMENT_HEADER_BYTES;
 
 /// No QUIC packet begins with this byte, nor does another protocol that may share its port (RFC 9443, section 3). That relies on
-/// the fixed bit of QUIC, which replicas therefore do not allow anybody to vary.
-const MARK: u8 = 0x0b;
-pub const HEADER_BYTES: usize = 5;
+/// the fixed bit of QUIC, which replicas therefore do not allow anybody to vary. Earlier releases had other fragments, which began with 0x0b.
+const MARK: u8 = 0x0c;
+pub const HEADER_BYTES: usize = FRAGMENT_HEADER_BYTES;
 
 /// A datagram that is part of a packet.
 pub struct Fragment<'a> {
@@ -44,9 +55,6 @@ pub fn fragments_of(packet_bytes: usize, datagram_bytes_max: usize) -> usize {
 /// Turns the packets in `train` into fragments, and returns the size of those. Packets have `packet_bytes` each, and fragments all have
 /// the same size too, so that the kernel takes them at once. Only the last one of each may be shorter. `packet` is the number of the
 /// last packet that was cut.
-///
-/// The parts are moved apart where they are, the last one first. That memory has just been written, so it is at hand, which another
-/// buffer is not.
 pub fn cut(
     (train, packet_bytes): (&mut Vec<u8>, usize),
     datagram_bytes_max: usize,
@@ -65,36 +73,71 @@ pub fn cut(
             true => train.resize(end, 0),
             false => train[end..to + stride].fill(0),
         }
+        if nth > 0 {
+            train.copy_within(from..from + length, to);
+        }
         let number = packet.wrapping_add(nth as u8).wrapping_add(1);
         let fitting = u16::try_from(length).expect("QUIC's packets fit into a datagram");
         let [low, high] = fitting.to_le_bytes();
-        for index in (0..fragments).rev() {
-            let part = from + index * part_bytes..from + length.min((index + 1) * part_bytes);
-            let at = to + index * datagram_bytes;
-            train.copy_within(part, at + HEADER_BYTES);
-            train[at..][..HEADER_BYTES].copy_from_slice(&[MARK, number, index as u8, low, high]);
+        let datagrams = &mut train[to..end];
+        for index in 0..fragments {
+            let (covered, kept_at) = displaced(index, (part_bytes, length));
+            datagrams.copy_within(covered.clone(), kept_at);
+            let header = [MARK, number, index as u8, low, high];
+            datagrams[covered.start..][..HEADER_BYTES].copy_from_slice(&header);
         }
     }
     *packet = packet.wrapping_add(packets as u8);
     datagram_bytes
 }
 
+/// Turns all the fragments of a packet, which lie back to back, into that packet. It then has the first `packet_bytes`.
+pub fn mend(datagrams: &mut [u8], (part_bytes, packet_bytes): (usize, usize)) {
+    for index in (0..packet_bytes.div_ceil(part_bytes)).rev() {
+        let (covered, kept_at) = displaced(index, (part_bytes, packet_bytes));
+        datagrams.copy_within(kept_at..kept_at + covered.len(), covered.start);
+    }
+}
+
+/// Which bytes the header of a fragment covers, and where they are kept. Those that earlier headers have displaced may be among them, and
+/// near the end there may be fewer than a header has.
+fn displaced(index: usize, (part_bytes, packet_bytes): (usize, usize)) -> (Range<usize>, usize) {
+    let at = index * (HEADER_BYTES + part_bytes);
+    let end = packet_bytes + index * HEADER_BYTES;
+    let covered = at..end.min(at + HEADER_BYTES);
+    (covered, end.max(at + HEADER_BYTES))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// The last header may cover fewer than five bytes, or those that earlier ones have displaced.
     #[test]
-    fn fragments_have_the_bytes_that_earlier_releases_expect() {
-        let (mut train, mut packet) = ((1..=14).collect(), 254);
-        assert_eq!(cut((&mut train, 5), 8, &mut packet), 8);
+    fn a_short_packet_behind_a_full_one_is_mended_whatever_its_length() {
+        const FULL: usize = 100;
+        for (length, datagram_bytes_max) in
+            (1..=FULL).flat_map(|length| [(length, 8), (length, 25)])
+        {
+            let packets: Vec<u8> = (1..).take(FULL + length).collect();
+            let mut train = packets.clone();
+            let part_bytes = cut((&mut train, FULL), datagram_bytes_max, &mut 0) - HEADER_BYTES;
+            let second = &mut train[FULL.div_ceil(part_bytes) * (HEADER_BYTES + part_bytes)..];
+            mend(second, (part_bytes, length));
+            assert_eq!(second[..length], packets[FULL..]);
+        }
+    }
+
+    #[test]
+    fn fragments_have_the_bytes_that_other_releases_expect() {
+        let (mut train, mut packet) = ((1..=27).collect(), 254);
+        assert_eq!(cut((&mut train, 15), 13, &mut packet), 13);
         let expected = [
-            &[MARK, 255, 0, 5, 0, 1, 2, 3][..],
-            &[MARK, 255, 1, 5, 0, 4, 5, 0],
-            &[MARK, 0, 0, 5, 0, 6, 7, 8],
-            &[MARK, 0, 1, 5, 0, 9, 10, 0],
-            &[MARK, 1, 0, 4, 0, 11, 12, 13],
-            &[MARK, 1, 1, 4, 0, 14],
+            &[MARK, 255, 0, 15, 0, 6, 7, 8, 9, 10, 11, 12, 13][..],
+            &[MARK, 255, 1, 15, 0, 4, 5, 14, 15, 1, 2, 3, 0],
+            &[MARK, 0, 0, 12, 0, 21, 22, 23, 24, 25, 26, 27, 16],
+            &[MARK, 0, 1, 12, 0, 17, 18, 19, 20],
         ];
-        assert_eq!((train, packet), (expected.concat(), 1));
+        assert_eq!((train, packet), (expected.concat(), 0));
     }
 }

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 
 use bytes::BytesMut;
 
-use super::fragments::{Fragment, HEADER_BYTES};
+use super::fragments::{Fragment, HEADER_BYTES, mend};
 use super::received::Received;
 use crate::counters::Counters;
 use crate::limits::UNFINISHED_PACKETS_MAX;
-use crate::paths::PACKET_BYTES_MAX;
+use crate::paths::{FRAGMENTS_MAX, PACKET_BYTES_MAX};
 
 /// Each sender has one unfinished packet at most, whose fragments have to come in order. Otherwise it is lost, and QUIC sends its
 /// contents again. A sender to whom that happens often returns to packets that its path carries.
@@ -23,6 +23,8 @@ struct Unfinished {
     from: SocketAddr,
     packet: u8,
     packet_bytes: usize,
+    /// What the first fragment has of it.
+    part_bytes: usize,
     /// The number of fragments in `contents`.
     fragments: usize,
     contents: BytesMut,
@@ -43,7 +45,9 @@ impl Reassembly {
                 self.drop_at(self.place_of(received.from), counters);
                 counters.udp_reassembled_packets.add(1);
                 let shape = (fragment.part.len(), fragment.packet_bytes);
-                return Some(join(&mut received.bytes, fragments, shape));
+                let bytes = fragments * (HEADER_BYTES + fragment.part.len());
+                let datagrams = received.bytes.split_to(bytes.min(received.bytes.len()));
+                return Some(mended(datagrams, shape));
             }
             let packet = self.add(received.from, &fragment, counters);
             received.skip();
@@ -71,15 +75,17 @@ impl Reassembly {
             counters.udp_fragments_dropped.add(1);
             return None;
         }
-        let missing = unfinished.packet_bytes - unfinished.contents.len();
-        let part = &fragment.part[..fragment.part.len().min(missing)];
-        unfinished.contents.extend_from_slice(part);
+        let shape = (unfinished.part_bytes, unfinished.packet_bytes);
+        for bytes in [&[0; HEADER_BYTES], fragment.part] {
+            let missing = fragmented_bytes(shape) - unfinished.contents.len();
+            (unfinished.contents).extend_from_slice(&bytes[..bytes.len().min(missing)]);
+        }
         unfinished.fragments += 1;
-        if part.len() < missing {
+        if unfinished.contents.len() < fragmented_bytes(shape) {
             return None;
         }
         counters.udp_reassembled_packets.add(1);
-        self.unfinished.remove(at).map(|whole| whole.contents)
+        Some(mended(self.unfinished.remove(at)?.contents, shape))
     }
 
     /// Makes room for the packet of this fragment, if it is the first one of a packet that is allowed. `former` is the place of
@@ -91,7 +97,7 @@ impl Reassembly {
         first: &Fragment,
         counters: &Counters,
     ) -> Option<usize> {
-        if first.index != 0 || first.packet_bytes > usize::from(PACKET_BYTES_MAX) {
+        if !begins_packet(first) {
             counters.udp_fragments_dropped.add(1);
             return None;
         }
@@ -101,8 +107,12 @@ impl Reassembly {
             from,
             packet: first.packet,
             packet_bytes: first.packet_bytes,
+            part_bytes: first.part.len(),
             fragments: 0,
-            contents: BytesMut::with_capacity(first.packet_bytes),
+            contents: BytesMut::with_capacity(fragmented_bytes((
+                first.part.len(),
+                first.packet_bytes,
+            ))),
         });
         Some(self.unfinished.len() - 1)
     }
@@ -118,10 +128,20 @@ impl Reassembly {
     }
 }
 
+/// Whether this is the first fragment of a packet that is allowed.
+fn begins_packet(first: &Fragment) -> bool {
+    let bytes_max = usize::from(PACKET_BYTES_MAX).min(FRAGMENTS_MAX * first.part.len());
+    first.index == 0 && (1..=bytes_max).contains(&first.packet_bytes)
+}
+
+/// The length of a packet with the headers of all its fragments.
+fn fragmented_bytes((part_bytes, packet_bytes): (usize, usize)) -> usize {
+    packet_bytes + packet_bytes.div_ceil(part_bytes) * HEADER_BYTES
+}
+
 /// How many fragments the packet has, if `train` begins with all of them, of which `first` is the first. That is the usual case.
 fn whole_packet(first: &Fragment, train: &[u8]) -> Option<usize> {
-    let is_allowed = (1..=usize::from(PACKET_BYTES_MAX)).contains(&first.packet_bytes);
-    if !is_allowed || first.index != 0 || first.part.is_empty() {
+    if !begins_packet(first) {
         return None;
     }
     let fragments = first.packet_bytes.div_ceil(first.part.len());
@@ -138,21 +158,10 @@ fn whole_packet(first: &Fragment, train: &[u8]) -> Option<usize> {
     are_in_order.then_some(fragments)
 }
 
-/// Removes the fragments of a packet from the front of `train`, and moves their parts together where they are. The kernel has just
-/// written that memory, so it is at hand, which a new buffer is not.
-fn join(
-    train: &mut BytesMut,
-    fragments: usize,
-    (part_bytes, packet_bytes): (usize, usize),
-) -> BytesMut {
-    let datagram_bytes = HEADER_BYTES + part_bytes;
-    let mut packet = train.split_to(train.len().min(fragments * datagram_bytes));
-    for index in 0..fragments {
-        let (from, to) = (index * datagram_bytes + HEADER_BYTES, index * part_bytes);
-        packet.copy_within(from..from + part_bytes.min(packet_bytes - to), to);
-    }
-    packet.truncate(packet_bytes);
-    packet
+fn mended(mut datagrams: BytesMut, shape @ (_, packet_bytes): (usize, usize)) -> BytesMut {
+    mend(&mut datagrams, shape);
+    datagrams.truncate(packet_bytes);
+    datagrams
 }
 
 impl Unfinished {
@@ -276,6 +285,17 @@ mod tests {
             assert_eq!(of(&order), (others.clone(), 2), "without {lost}");
         }
         assert_eq!(of(&[0, 1, 2, 3, 5, 4, 6, 7, 8]), (others, 3));
+    }
+
+    /// Its headers would take more memory than the packet.
+    #[test]
+    fn a_packet_in_tiny_fragments_is_refused() {
+        for (fragments, whole) in [(FRAGMENTS_MAX, 1), (FRAGMENTS_MAX + 1, 0)] {
+            let [datagrams, _] = train(fragments, fragments, HEADER_BYTES + 1);
+            let (one_by_one, _) = reassembled(datagrams.iter().map(|each| (1, each)));
+            assert_eq!(one_by_one.len(), whole);
+            assert_eq!(from_trains(&datagrams, fragments), one_by_one);
+        }
     }
 
     #[test]
