@@ -13,22 +13,24 @@ use rustls::crypto::ring::cipher_suite::{
 use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::{CipherSuite, SupportedCipherSuite, Tls13CipherSuite};
 
-/// The number of our suite, from the range for private use. The registered TLS_AEGIS_128L_SHA256 derives nonces of 16 bytes, and
-/// rustls can only derive 12.
-pub const AEGIS_NUMBER: u16 = 0xff53;
+use self::key::Variant::{Aegis128L, Aegis128X2};
+use self::packets::Packets;
+use self::records::Records;
+use crate::version::Role;
 
-static AEGIS: LazyLock<Tls13CipherSuite> = LazyLock::new(|| {
-    let with_sha256 = TLS13_AES_128_GCM_SHA256.tls13().expect("of TLS 1.3");
-    Tls13CipherSuite {
-        common: CipherSuiteCommon {
-            suite: CipherSuite::from(AEGIS_NUMBER),
-            hash_provider: with_sha256.common.hash_provider,
-            confidentiality_limit: key::MESSAGES_MAX,
-        },
-        hkdf_provider: with_sha256.hkdf_provider,
-        aead_alg: &records::Records,
-        quic: Some(&packets::Packets),
-    }
+/// The numbers of our suites, from the range for private use. The registered ones derive nonces of 16 bytes, and rustls can only
+/// derive 12.
+const AEGIS_128L_NUMBER: u16 = 0xff53;
+const AEGIS_128X2_NUMBER: u16 = 0xff54;
+
+static AEGIS_128L: LazyLock<Tls13CipherSuite> =
+    LazyLock::new(|| suite(AEGIS_128L_NUMBER, &Records(Aegis128L), &Packets(Aegis128L)));
+static AEGIS_128X2: LazyLock<Tls13CipherSuite> = LazyLock::new(|| {
+    suite(
+        AEGIS_128X2_NUMBER,
+        &Records(Aegis128X2),
+        &Packets(Aegis128X2),
+    )
 });
 
 /// What encrypts and authenticates the bytes of a connection. TLS agrees on it in the handshake. See
@@ -36,7 +38,7 @@ static AEGIS: LazyLock<Tls13CipherSuite> = LazyLock::new(|| {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Cipher {
     /// AEGIS-128L (RFC 10032), which needs less CPU time. AES-GCM takes its place unless both sides want it, and both have an x86-64
-    /// processor with AES and AVX, or an AArch64 processor with AES.
+    /// processor with AES and AVX, or an AArch64 processor with AES. Two replicas whose processors have VAES use AEGIS-128X2.
     #[default]
     Aegis,
     /// Only the suites of TLS 1.3 itself (RFC 8446), with AES-128-GCM first.
@@ -57,25 +59,45 @@ impl Cipher {
 impl fmt::Display for Cipher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Cipher::Aegis => "AEGIS-128L",
+            Cipher::Aegis => "AEGIS",
             Cipher::AesGcm => "AES-128-GCM",
         })
     }
 }
 
-/// Keys of 128 bits are preferred: they are sufficient against any known attacker.
-pub fn provider(cipher: Cipher) -> Arc<CryptoProvider> {
-    let is_aegis = cipher.available() == Cipher::Aegis;
-    let aegis = is_aegis.then(|| SupportedCipherSuite::Tls13(&AEGIS));
+/// The suites for connections with somebody in this role, the best first. Keys of 128 bits are preferred: they are sufficient against
+/// any known attacker.
+pub fn provider(cipher: Cipher, role: Role) -> Arc<CryptoProvider> {
+    let ours: &[&'static Tls13CipherSuite] = match (cipher.available(), role) {
+        (Cipher::AesGcm, _) => &[],
+        // Between replicas, most bytes travel in long packets. Many clients only ever send short ones.
+        (Cipher::Aegis, Role::Peer) if has_wide_aes_instructions() => &[&AEGIS_128X2, &AEGIS_128L],
+        (Cipher::Aegis, _) => &[&AEGIS_128L],
+    };
+    let ours = ours.iter().copied().map(SupportedCipherSuite::Tls13);
     let standard = [
         TLS13_AES_128_GCM_SHA256,
         TLS13_AES_256_GCM_SHA384,
         TLS13_CHACHA20_POLY1305_SHA256,
     ];
     Arc::new(CryptoProvider {
-        cipher_suites: aegis.into_iter().chain(standard).collect(),
+        cipher_suites: ours.chain(standard).collect(),
         ..rustls::crypto::ring::default_provider()
     })
+}
+
+fn suite(number: u16, records: &'static Records, packets: &'static Packets) -> Tls13CipherSuite {
+    let with_sha256 = TLS13_AES_128_GCM_SHA256.tls13().expect("of TLS 1.3");
+    Tls13CipherSuite {
+        common: CipherSuiteCommon {
+            suite: CipherSuite::from(number),
+            hash_provider: with_sha256.common.hash_provider,
+            confidentiality_limit: key::MESSAGES_MAX,
+        },
+        hkdf_provider: with_sha256.hkdf_provider,
+        aead_alg: records,
+        quic: Some(packets),
+    }
 }
 
 /// Without them, the library would compute AES in software, which is slow and may leak keys through its timing.
@@ -88,5 +110,13 @@ fn has_aes_instructions() -> bool {
     false
 }
 
+/// With them, one instruction computes two blocks.
+fn has_wide_aes_instructions() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return is_x86_feature_detected!("vaes") && is_x86_feature_detected!("avx2");
+    #[cfg(not(target_arch = "x86_64"))]
+    false
+}
+
 #[cfg(test)]
-mod tests;
+pub mod tests;

@@ -135,7 +135,7 @@ pub fn client_config(
     (role, newest): (Role, Version),
     mtu_max: u16,
 ) -> Result<quinn::ClientConfig, TransportError> {
-    let crypto = tls::client_config(identity, newest.protocols(role).collect(), resumption(role))?;
+    let crypto = tls::client_config(identity, (role, newest), resumption(role))?;
     let mut config = quinn::ClientConfig::new(for_tasks(crypto));
     config.transport_config(dialling_transport(role, Discovery::search(mtu_max)));
     Ok(config)
@@ -151,7 +151,7 @@ pub fn dialling_config(
     identity: &Identity,
     (role, newest): (Role, Version),
 ) -> Result<quinn::ClientConfig, TransportError> {
-    let crypto = tls::client_config(identity, newest.protocols(role).collect(), resumption(role))?;
+    let crypto = tls::client_config(identity, (role, newest), resumption(role))?;
     Ok(quinn::ClientConfig::new(Arc::new(Dialling(crypto))))
 }
 
@@ -166,8 +166,8 @@ fn resumption(role: Role) -> Resumption {
 /// The configuration of a client that only wants to know whether a replica is there. It asks for a version of QUIC that
 /// replicas do not speak, which they say without a handshake (RFC 9000, section 6). One of an earlier release accepts it.
 pub fn inquiry_config(identity: &Identity) -> Result<quinn::ClientConfig, TransportError> {
-    let protocols = Version::NEWEST.protocols(Role::Client).collect();
-    let crypto = tls::client_config(identity, protocols, Resumption::disabled())?;
+    let calling = (Role::Client, Version::NEWEST);
+    let crypto = tls::client_config(identity, calling, Resumption::disabled())?;
     let mut config = quinn::ClientConfig::new(Arc::new(Dialling(crypto)));
     config.version(QUIC_LAST_DRAFT);
     Ok(config)

@@ -40,12 +40,14 @@ impl FirstPackets {
     /// # Panics
     /// If the TLS library no longer supports what every QUIC client needs.
     pub fn new(salt: u32) -> FirstPackets {
-        let mut config =
-            rustls::ClientConfig::builder_with_provider(crypto::provider(Cipher::default()))
-                .with_protocol_versions(&[&rustls::version::TLS13])
-                .expect("the provider speaks TLS 1.3")
-                .with_root_certificates(RootCertStore::empty())
-                .with_no_client_auth();
+        let mut config = rustls::ClientConfig::builder_with_provider(crypto::provider(
+            Cipher::default(),
+            Role::Client,
+        ))
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .expect("the provider speaks TLS 1.3")
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth();
         config.alpn_protocols = Format::NEWEST.protocols(Role::Client).collect();
         let name = ServerName::try_from("stranger.invalid").expect("a name");
         let mut parameters = vec![INITIAL_SOURCE_CONNECTION_ID, ID_BYTES as u8];

@@ -17,6 +17,7 @@ use crate::clock::Clock;
 use crate::crypto::{self, Cipher};
 use crate::holder::{ClientIdentity, Holder};
 use crate::pem::{IdentityError, pem_error, read_certificates, read_key, words};
+use crate::version::Role;
 
 /// The CA that every certificate must be signed by, the revoked certificates, and this process's own certificate with
 /// its key.
@@ -197,7 +198,8 @@ impl Identity {
     }
 
     fn check_key(&self, key: &Path) -> Result<(), IdentityError> {
-        CertifiedKey::from_der(self.chain(), self.key(), &crypto::provider(self.cipher))
+        let provider = crypto::provider(self.cipher, Role::Client);
+        CertifiedKey::from_der(self.chain(), self.key(), &provider)
             .map(drop)
             .map_err(|error| match error {
                 rustls::Error::InconsistentKeys(_) => IdentityError::KeyMismatch {

@@ -79,8 +79,8 @@ impl RawDialler {
     /// Needs a tokio runtime. Fails without a socket, or if TLS cannot use the identity.
     pub fn new(identity: &Identity, cluster: ClusterId) -> Result<RawDialler, TransportError> {
         let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-        let protocols = Version::NEWEST.protocols(Role::Client).collect();
-        let crypto = tls::client_config(identity, protocols, Resumption::disabled())?;
+        let calling = (Role::Client, Version::NEWEST);
+        let crypto = tls::client_config(identity, calling, Resumption::disabled())?;
         let mut config = ClientConfig::new(endpoint::for_tasks(crypto));
         let discovery = Discovery::search(MTU_MIN);
         config.transport_config(endpoint::dialling_transport(Role::Client, discovery));

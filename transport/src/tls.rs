@@ -30,10 +30,10 @@ pub fn server_config(
 /// The configuration for initiating connections. The handshake checks the server's name.
 pub fn client_config(
     identity: &Identity,
-    protocols: Vec<Vec<u8>>,
+    calling: (Role, Version),
     resumption: Resumption,
 ) -> Result<Arc<rustls::ClientConfig>, rustls::Error> {
-    let mut config = dialling(identity, protocols)?;
+    let mut config = dialling(identity, calling)?;
     config.resumption = resumption;
     Ok(Arc::new(config))
 }
@@ -44,12 +44,12 @@ pub fn tls_over_tcp(
     identity: &Identity,
 ) -> Result<(rustls::ClientConfig, rustls::ServerConfig), rustls::Error> {
     let newest = Version::NEWEST;
-    let protocols = newest.protocols(Role::Peer).collect();
-    Ok((dialling(identity, protocols)?, accepting(identity, newest)?))
+    let dialling = dialling(identity, (Role::Peer, newest))?;
+    Ok((dialling, accepting(identity, newest)?))
 }
 
-fn provider_of(identity: &Identity) -> Arc<rustls::crypto::CryptoProvider> {
-    let mut provider = provider(identity.cipher());
+fn provider_of(identity: &Identity, role: Role) -> Arc<rustls::crypto::CryptoProvider> {
+    let mut provider = provider(identity.cipher(), role);
     if let Some(random) = identity.hello_random {
         Arc::make_mut(&mut provider).secure_random = random;
     }
@@ -57,7 +57,8 @@ fn provider_of(identity: &Identity) -> Arc<rustls::crypto::CryptoProvider> {
 }
 
 fn accepting(identity: &Identity, newest: Version) -> Result<rustls::ServerConfig, rustls::Error> {
-    let provider = provider_of(identity);
+    // A client offers only some of what a peer does, and the caller's order counts.
+    let provider = provider_of(identity, Role::Peer);
     let verifier = WebPkiClientVerifier::builder_with_provider(identity.roots(), provider.clone())
         .build()
         .map_err(|error| rustls::Error::General(error.to_string()))?;
@@ -75,9 +76,9 @@ fn accepting(identity: &Identity, newest: Version) -> Result<rustls::ServerConfi
 
 fn dialling(
     identity: &Identity,
-    protocols: Vec<Vec<u8>>,
+    (role, newest): (Role, Version),
 ) -> Result<rustls::ClientConfig, rustls::Error> {
-    let provider = provider_of(identity);
+    let provider = provider_of(identity, role);
     let verifier = WebPkiServerVerifier::builder_with_provider(identity.roots(), provider.clone())
         .build()
         .map_err(|error| rustls::Error::General(error.to_string()))?;
@@ -89,7 +90,7 @@ fn dialling(
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_auth_cert(identity.chain(), identity.key())?;
-    config.alpn_protocols = protocols;
+    config.alpn_protocols = newest.protocols(role).collect();
     config.resumption = Resumption::disabled();
     Ok(config)
 }

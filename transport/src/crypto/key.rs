@@ -1,6 +1,7 @@
-//! AEGIS-128L as TLS and QUIC use a cipher: the nonce follows from the number of the message (RFC 8446, section 5.3).
+//! AEGIS as TLS and QUIC use a cipher: the nonce follows from the number of the message (RFC 8446, section 5.3).
 
 use aegis::aegis128l::Aegis128L;
+use aegis::aegis128x2::Aegis128X2;
 use rustls::Error;
 use rustls::crypto::cipher::{Iv, NONCE_LEN, Nonce};
 use zeroize::Zeroizing;
@@ -11,8 +12,17 @@ pub const TAG_BYTES: usize = 16;
 /// stolen from memory would then open all that a connection has ever carried.
 pub const MESSAGES_MAX: u64 = 1 << 23;
 
+/// Keys, nonces and tags have the same sizes in both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Variant {
+    Aegis128L,
+    /// Two of those side by side. With VAES it takes half the time for a long message, and twice the time for a short one.
+    Aegis128X2,
+}
+
 /// The key of one direction. It needs no tables, so it fits into one line of a cache.
 pub struct Key {
+    variant: Variant,
     secret: Secret,
     iv: Iv,
 }
@@ -21,29 +31,54 @@ pub struct Key {
 pub struct Secret(Zeroizing<[u8; KEY_BYTES]>);
 
 impl Key {
-    pub fn new(key: &[u8], iv: Iv) -> Key {
-        let secret = Secret::new(key);
-        Key { secret, iv }
+    pub fn new(variant: Variant, key: &[u8], iv: Iv) -> Key {
+        Key {
+            variant,
+            secret: Secret::new(key),
+            iv,
+        }
     }
 
     /// Encrypts `contents` in place, and returns the tag that covers them and `header`. No number may be used twice.
     pub fn seal(&self, number: u64, header: &[u8], contents: &mut [u8]) -> [u8; TAG_BYTES] {
-        self.cipher(number).encrypt_in_place(contents, header)
+        self.seal_with(&self.nonce(number), header, contents)
+    }
+
+    pub(super) fn seal_with(
+        &self,
+        nonce: &[u8; 16],
+        header: &[u8],
+        contents: &mut [u8],
+    ) -> [u8; TAG_BYTES] {
+        let key = &self.secret.0;
+        match self.variant {
+            Variant::Aegis128L => Aegis128L::new(key, nonce).encrypt_in_place(contents, header),
+            Variant::Aegis128X2 => Aegis128X2::new(key, nonce).encrypt_in_place(contents, header),
+        }
     }
 
     /// Decrypts contents that are followed by their tag, in place. Returns their length if they are genuine.
     pub fn open(&self, number: u64, header: &[u8], sealed: &mut [u8]) -> Result<usize, Error> {
-        let (contents, tag) = sealed.split_last_chunk_mut().ok_or(Error::DecryptError)?;
-        let opened = self.cipher(number).decrypt_in_place(contents, tag, header);
+        let parts = sealed.split_last_chunk_mut::<TAG_BYTES>();
+        let (contents, tag) = parts.ok_or(Error::DecryptError)?;
+        let (key, nonce) = (&self.secret.0, &self.nonce(number));
+        let opened = match self.variant {
+            Variant::Aegis128L => {
+                Aegis128L::new(key, nonce).decrypt_in_place(contents, tag, header)
+            }
+            Variant::Aegis128X2 => {
+                Aegis128X2::new(key, nonce).decrypt_in_place(contents, tag, header)
+            }
+        };
         opened.map_err(|_| Error::DecryptError)?;
         Ok(contents.len())
     }
 
     /// A nonce only has to be unique, so that of TLS is extended with zeros.
-    fn cipher(&self, number: u64) -> Aegis128L<TAG_BYTES> {
+    fn nonce(&self, number: u64) -> [u8; 16] {
         let mut nonce = [0; 16];
         nonce[..NONCE_LEN].copy_from_slice(&Nonce::new(&self.iv, number).0);
-        self.secret.with(&nonce)
+        nonce
     }
 }
 
@@ -55,7 +90,8 @@ impl Secret {
         Secret(Zeroizing::new(key))
     }
 
-    pub fn with(&self, nonce: &[u8; 16]) -> Aegis128L<TAG_BYTES> {
-        Aegis128L::new(&self.0, nonce)
+    /// Fills `mask` with the key stream of AEGIS-128L, which is the faster variant for so few bytes.
+    pub fn stream(&self, nonce: &[u8; 16], mask: &mut [u8]) {
+        Aegis128L::<TAG_BYTES>::new(&self.0, nonce).stream(mask);
     }
 }

@@ -1,10 +1,10 @@
-//! AEGIS-128L for the packets of QUIC (RFC 9001, section 5, with the mask of draft-denis-tls-aegis).
+//! AEGIS for the packets of QUIC (RFC 9001, section 5, with the mask of draft-denis-tls-aegis).
 
 use rustls::Error;
 use rustls::crypto::cipher::{AeadKey, Iv};
 use rustls::quic::{Algorithm, HeaderProtectionKey, PacketKey, Tag};
 
-use super::key::{KEY_BYTES, Key, MESSAGES_MAX, Secret, TAG_BYTES};
+use super::key::{KEY_BYTES, Key, MESSAGES_MAX, Secret, TAG_BYTES, Variant};
 
 const SAMPLE_BYTES: usize = 16;
 /// The bits of the first byte of a packet.
@@ -15,11 +15,11 @@ const NUMBER_LENGTH: u8 = 0x03;
 /// The limit of AES-GCM (RFC 9001, section 6.6), against which a forgery is no harder.
 const FORGERIES_MAX: u64 = 1 << 52;
 
-pub struct Packets;
+pub struct Packets(pub Variant);
 
 impl Algorithm for Packets {
     fn packet_key(&self, key: AeadKey, iv: Iv) -> Box<dyn PacketKey> {
-        Box::new(Key::new(key.as_ref(), iv))
+        Box::new(Key::new(self.0, key.as_ref(), iv))
     }
 
     fn header_protection_key(&self, key: AeadKey) -> Box<dyn HeaderProtectionKey> {
@@ -99,7 +99,7 @@ impl HeaderProtectionKey for Secret {
 fn mask(secret: &Secret, sample: &[u8], first: u8) -> Result<[u8; 5], Error> {
     let sample = sample.try_into().map_err(|_| Error::DecryptError)?;
     let mut mask = [0; 5];
-    secret.with(sample).stream(&mut mask);
+    secret.stream(sample, &mut mask);
     mask[0] &= match first & LONG_HEADER {
         0 => HIDDEN_OF_SHORT,
         _ => HIDDEN_OF_LONG,

@@ -1,4 +1,4 @@
-//! AEGIS-128L for the records of TLS over TCP (RFC 8446, section 5.2). So the baselines of a comparison have the same cipher as Synod.
+//! AEGIS for the records of TLS over TCP (RFC 8446, section 5.2). So the baselines of a comparison have the same cipher as Synod.
 
 use rustls::crypto::cipher::{
     AeadKey, InboundOpaqueMessage, InboundPlainMessage, Iv, MessageDecrypter, MessageEncrypter,
@@ -7,20 +7,20 @@ use rustls::crypto::cipher::{
 };
 use rustls::{ConnectionTrafficSecrets, ContentType, Error, ProtocolVersion};
 
-use super::key::{KEY_BYTES, Key, TAG_BYTES};
+use super::key::{KEY_BYTES, Key, TAG_BYTES, Variant};
 
 /// The true type of a record follows its contents.
 const TYPE_BYTES: usize = 1;
 
-pub struct Records;
+pub struct Records(pub Variant);
 
 impl Tls13AeadAlgorithm for Records {
     fn encrypter(&self, key: AeadKey, iv: Iv) -> Box<dyn MessageEncrypter> {
-        Box::new(Key::new(key.as_ref(), iv))
+        Box::new(Key::new(self.0, key.as_ref(), iv))
     }
 
     fn decrypter(&self, key: AeadKey, iv: Iv) -> Box<dyn MessageDecrypter> {
-        Box::new(Key::new(key.as_ref(), iv))
+        Box::new(Key::new(self.0, key.as_ref(), iv))
     }
 
     fn key_len(&self) -> usize {

@@ -1,12 +1,15 @@
 use std::io::{Read, Write};
 
 use proptest::prelude::*;
+use rustls::client::Resumption;
 use rustls::quic::HeaderProtectionKey;
-use rustls::{ClientConnection, Connection, ServerConnection};
+use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 use synod_engine::ids::{ClusterId, ReplicaId};
 
-use super::key::{Key, Secret};
+use super::key::{Key, Secret, Variant};
 use super::*;
+use crate::tls::client_config;
+use crate::version::Version;
 use crate::{Identity, replica_name, tls_over_tcp};
 
 fn hex(text: &str) -> Vec<u8> {
@@ -22,13 +25,29 @@ fn a_message_is_sealed_as_in_the_standard() {
         ("100002000102030405060708", 0x0102_0304_0506_0708),
     ] {
         let iv: [u8; 12] = hex(iv).try_into().unwrap();
-        let key = Key::new(&hex("10010000000000000000000000000000"), iv.into());
+        let key = Key::new(
+            Aegis128L,
+            &hex("10010000000000000000000000000000"),
+            iv.into(),
+        );
         let mut contents: Vec<u8> = (0..32).collect();
         let tag = key.seal(number, &hex("0001020304050607"), &mut contents);
         let sealed = "79d94593d8c2119d7e8fd9b8fc77845c5c077a05b2528b6ac54b563aed8efe84";
         assert_eq!(contents, hex(sealed));
         assert_eq!(tag[..], hex("cc6f3372f6aa1bb82388d695c3962d9a"));
     }
+}
+
+/// The second vector of AEGIS-128X2 in RFC 10032.
+#[test]
+fn a_message_is_sealed_as_in_the_standard_by_the_wide_variant() {
+    let key = Key::new(Aegis128X2, &Vec::from_iter(0..16), [0; 12].into());
+    let nonce = std::array::from_fn(|at| 16 + at as u8);
+    let mut contents = [4, 5, 6, 7].repeat(30);
+    let tag = key.seal_with(&nonce, &[1, 2, 3, 4].repeat(2), &mut contents);
+    assert!(contents.starts_with(&hex("5795544301997f93621b278809d6331b")));
+    assert!(contents.ends_with(&hex("b38f43d5a5ee062f")));
+    assert_eq!(tag[..], hex("1aebc200804f405cab637f2adebb6d77"));
 }
 
 /// The example of draft-denis-tls-aegis has the mask 60ede1c811.
@@ -71,12 +90,13 @@ fn no_more_of_a_header_is_hidden_than_the_standard_says() {
 proptest! {
     #[test]
     fn only_what_was_sealed_can_be_opened(
+        variant in prop::sample::select::<Variant>(vec![Aegis128L, Aegis128X2]),
         plain in prop::collection::vec(any::<u8>(), 0..300),
         number in 0..1_u64 << 62,
         place: prop::sample::Index,
         bit in 0..8_u8,
     ) {
-        let (key, mut sealed) = (Key::new(&[7; 16], [9; 12].into()), plain.clone());
+        let (key, mut sealed) = (Key::new(variant, &[7; 16], [9; 12].into()), plain.clone());
         let tag = key.seal(number, b"header", &mut sealed);
         sealed.extend(tag);
         let open = |number, header: &[u8], mut sealed: Vec<u8>| {
@@ -93,6 +113,15 @@ proptest! {
     }
 }
 
+/// What two replicas agree on if both want this cipher.
+pub fn suite_between_replicas(cipher: Cipher) -> CipherSuite {
+    match (cipher.available(), has_wide_aes_instructions()) {
+        (Cipher::Aegis, true) => AEGIS_128X2_NUMBER.into(),
+        (Cipher::Aegis, false) => AEGIS_128L_NUMBER.into(),
+        (Cipher::AesGcm, _) => CipherSuite::TLS13_AES_128_GCM_SHA256,
+    }
+}
+
 /// Passes on records until there are none.
 fn carry(from: &mut Connection, to: &mut Connection) {
     while from.wants_write() {
@@ -106,34 +135,60 @@ fn carry(from: &mut Connection, to: &mut Connection) {
     }
 }
 
+fn identity(cipher: Cipher) -> Identity {
+    static OF_BOTH_ENDS: LazyLock<Identity> =
+        LazyLock::new(|| Identity::for_test(ClusterId(7), ReplicaId(1)));
+    OF_BOTH_ENDS.clone().with_cipher(cipher)
+}
+
+/// The suite with which a message gets from one end to the other.
+fn agreed(caller: Arc<ClientConfig>, called: Cipher) -> CipherSuite {
+    let name = replica_name(ClusterId(7), ReplicaId(1)).try_into().unwrap();
+    let caller = ClientConnection::new(caller, name);
+    let called = ServerConnection::new(Arc::new(tls_over_tcp(&identity(called)).unwrap().1));
+    let (mut caller, mut called) = (caller.unwrap().into(), called.unwrap().into());
+    for _ in 0..2 {
+        carry(&mut caller, &mut called);
+        carry(&mut called, &mut caller);
+    }
+    let (sent, mut read) = ([0x5a; 10_000], [0; 10_000]);
+    caller.writer().write_all(&sent).unwrap();
+    carry(&mut caller, &mut called);
+    called.reader().read_exact(&mut read).unwrap();
+    assert_eq!(read, sent);
+    called.negotiated_cipher_suite().unwrap().suite()
+}
+
+fn calling(role: Role, cipher: Cipher) -> Arc<ClientConfig> {
+    let calling = (role, Version::NEWEST);
+    client_config(&identity(cipher), calling, Resumption::disabled()).unwrap()
+}
+
 #[test]
 fn aegis_is_used_only_if_both_ends_want_it() {
-    let (cluster, replica) = (ClusterId(7), ReplicaId(1));
-    let identity = Identity::for_test(cluster, replica);
-    let with = |cipher| tls_over_tcp(&identity.clone().with_cipher(cipher)).unwrap();
-    let both = [Cipher::Aegis, Cipher::AesGcm];
-    for ciphers in both
-        .into_iter()
-        .flat_map(|one| both.map(|other| [one, other]))
-    {
-        let name = replica_name(cluster, replica).try_into().unwrap();
-        let caller = ClientConnection::new(Arc::new(with(ciphers[0]).0), name);
-        let called = ServerConnection::new(Arc::new(with(ciphers[1]).1));
-        let (mut caller, mut called) = (caller.unwrap().into(), called.unwrap().into());
-        for _ in 0..2 {
-            carry(&mut caller, &mut called);
-            carry(&mut called, &mut caller);
-        }
-        let (sent, mut read) = ([0x5a; 10_000], [0; 10_000]);
-        caller.writer().write_all(&sent).unwrap();
-        carry(&mut caller, &mut called);
-        called.reader().read_exact(&mut read).unwrap();
-        assert_eq!(read, sent);
-        let expected = match ciphers.map(Cipher::available) == [Cipher::Aegis; 2] {
-            true => CipherSuite::from(AEGIS_NUMBER),
-            false => CipherSuite::TLS13_AES_128_GCM_SHA256,
-        };
-        let agreed = called.negotiated_cipher_suite().unwrap();
-        assert_eq!(agreed.suite(), expected, "{ciphers:?}");
+    use Cipher::{Aegis, AesGcm};
+    for (caller, called, expected) in [
+        (Aegis, Aegis, Aegis),
+        (Aegis, AesGcm, AesGcm),
+        (AesGcm, Aegis, AesGcm),
+        (AesGcm, AesGcm, AesGcm),
+    ] {
+        let suite = agreed(calling(Role::Peer, caller), called);
+        assert_eq!(
+            suite,
+            suite_between_replicas(expected),
+            "{caller} calls {called}"
+        );
     }
+}
+
+/// An earlier release, and a replica without VAES, offer what a client does.
+#[test]
+fn a_client_keeps_the_variant_that_is_faster_for_short_packets() {
+    let expected = match Cipher::Aegis.available() {
+        Cipher::Aegis => AEGIS_128L_NUMBER.into(),
+        Cipher::AesGcm => CipherSuite::TLS13_AES_128_GCM_SHA256,
+    };
+    let suite = agreed(calling(Role::Client, Cipher::Aegis), Cipher::Aegis);
+    assert_eq!(suite, expected);
 }

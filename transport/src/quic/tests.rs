@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quinn_proto::{ConnectionError, Dir, EcnCodepoint};
-use rustls::CipherSuite;
 use synod_engine::random::SplitMix64;
 
-use crate::crypto::{AEGIS_NUMBER, Cipher};
+use crate::crypto::tests::suite_between_replicas;
 use pair::{CALLED, CALLER, CALM, Make, Pair, Path};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -72,10 +71,7 @@ fn both_ciphers_are_agreed_on_with_quinn_as_with_ourselves() {
         let mut pair = Pair::linked(makes, seed, CALM);
         let ours = makes.iter().position(|make| *make == Make::Ours).unwrap();
         let agreed = pair.ends[ours].ours().established().session().suite();
-        let expected = match pair::cipher_of(seed).available() {
-            Cipher::Aegis => CipherSuite::from(AEGIS_NUMBER),
-            Cipher::AesGcm => CipherSuite::TLS13_AES_128_GCM_SHA256,
-        };
+        let expected = suite_between_replicas(pair::cipher_of(seed));
         assert_eq!(agreed, Some(expected), "{}", pair.name);
     }
 }

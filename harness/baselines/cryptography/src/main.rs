@@ -1,4 +1,4 @@
-//! Measures what it costs to encrypt one packet as QUIC does: with the AES-128-GCM of ring and of aws-lc, and with AEGIS-128L.
+//! Measures what it costs to encrypt one packet as QUIC does: with the AES-128-GCM of ring and of aws-lc, and with two variants of AEGIS.
 //!
 //! ```text
 //! cargo run --release --package synod-cryptography
@@ -64,6 +64,14 @@ fn with_aegis(packet: &mut [u8]) -> f64 {
     })
 }
 
+fn with_wide_aegis(packet: &mut [u8]) -> f64 {
+    use aegis::aegis128x2::Aegis128X2;
+    time(|number| {
+        let cipher = Aegis128X2::<16>::new(&KEY, &u128::from(number).to_le_bytes());
+        black_box(cipher.encrypt_in_place(packet, &HEADER));
+    })
+}
+
 fn summary(mut times: Vec<f64>) -> String {
     times.sort_by(f64::total_cmp);
     let (lowest, highest) = (times[0], times[times.len() - 1]);
@@ -71,11 +79,14 @@ fn summary(mut times: Vec<f64>) -> String {
 }
 
 fn main() {
-    println!("| Bytes | ring, ns | aws-lc, ns | AEGIS, ns |\n|--:|--:|--:|--:|");
+    println!(
+        "| Bytes | ring, ns | aws-lc, ns | AEGIS-128L, ns | AEGIS-128X2, ns |\n|--:|--:|--:|--:|--:|"
+    );
     for bytes in PACKET_BYTES {
-        let (mut packet, mut times) = (vec![1; bytes], [const { Vec::new() }; 3]);
+        let (mut packet, mut times) = (vec![1; bytes], [const { Vec::new() }; 4]);
         for _ in 0..TURNS {
-            for (way, times) in [with_ring, with_aws_lc, with_aegis].iter().zip(&mut times) {
+            let ways = [with_ring, with_aws_lc, with_aegis, with_wide_aegis];
+            for (way, times) in ways.iter().zip(&mut times) {
                 times.push(way(&mut packet));
             }
         }
