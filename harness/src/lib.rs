@@ -32,13 +32,13 @@ use clap::CommandFactory;
 use synod_experiment::{chaos, compare, load, power, run as experiment, sweep};
 use synod_network::privileges;
 use synod_process::environment::Build;
-use synod_process::{failure, log, memory_copies, open_files};
+use synod_process::{failure, log, memory_settings, open_files};
 
 use cli::{Cli, Command};
 
 /// Does what the command line says, and returns what the process ends with.
 pub fn main() -> ExitCode {
-    memory_copies::speed_up();
+    memory_settings::apply();
     Build {
         commit: env!("SYNOD_COMMIT"),
         rustc: env!("SYNOD_RUSTC"),

@@ -27,6 +27,7 @@ mod hosts;
 mod load;
 mod machines_change;
 mod members;
+mod memory_settings;
 mod names;
 mod networks;
 mod open_files;

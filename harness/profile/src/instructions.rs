@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use synod_process::child::{self, Stderr};
 use synod_process::environment::Build;
 use synod_process::failure::usage;
-use synod_process::interrupt;
 use synod_process::output::{say, write_whole};
 use synod_process::progress::Progress;
+use synod_process::{interrupt, memory_settings};
 use synod_records::file;
 
 use crate::arguments::ProfileArguments;
@@ -134,7 +134,8 @@ fn count(commands: u64) -> anyhow::Result<u64> {
         .arg(format!("--callgrind-out-file={}", out.display()))
         .arg(own)
         .args(["replay-loop", "--commands", &commands.to_string()])
-        .env("GLIBC_TUNABLES", TUNABLES);
+        // The program must not start itself again, outside valgrind.
+        .envs([("GLIBC_TUNABLES", TUNABLES), memory_settings::KEEP]);
     let output = child::output(&mut valgrind, Stderr::Kept).map_err(|error| {
         match interrupt::is_heard() {
             true => error,

@@ -15,7 +15,7 @@ use synod_node::replica_file::ReplicaFile;
 use synod_node::stop::stop_requested;
 use synod_node::{ReplicaConfig, listener, member};
 use synod_process::failure::{self, usage};
-use synod_process::{command_line, log};
+use synod_process::{command_line, log, memory_settings};
 use synod_storage::Replayed;
 use synod_transport::{Inbox, Limits};
 
@@ -129,6 +129,7 @@ fn run_program<F: clap::Args>(
     how: &str,
     serve: impl AsyncFnOnce(MachineChoice, ReplicaConfig, Cli<F>) -> anyhow::Result<()>,
 ) -> ExitCode {
+    memory_settings::apply();
     let cli = match Cli::<F>::try_parse() {
         Ok(cli) => cli,
         Err(error) => return command_line::report_parse(&error, &Cli::<F>::command()),

@@ -1,0 +1,30 @@
+//! The program starts itself again with settings for its memory, once.
+
+use std::process::Command;
+
+use synod_process::memory_settings::KEEP;
+
+use crate::common::{Files, directory};
+
+const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
+
+/// Which of the two variables a replica has that was started with these.
+fn variables_of_replica(given: &[(&str, &str)]) -> [bool; 2] {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let log = std::fs::File::create(files.log(1)).expect("a file");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
+    command.env_clear().envs(given.iter().copied());
+    let replica = files.start_as(command, 1, true, log, |_| {});
+    let path = format!("/proc/{}/environ", replica.id().as_raw_nonzero());
+    let variables = std::fs::read_to_string(path).expect("it runs");
+    assert_eq!(replica.stop(), Some(0));
+    [KEEP.0, PURGE_DELAY].map(|name| variables.contains(name))
+}
+
+/// The C library may remove a setting each time. The second start must not depend on finding it.
+#[test]
+fn the_second_start_is_marked_and_a_marked_one_is_the_last() {
+    assert_eq!(variables_of_replica(&[]), [true, true]);
+    assert_eq!(variables_of_replica(&[KEEP]), [true, false]);
+}
