@@ -1,12 +1,12 @@
 //! The client side of a session, without IO, clock or randomness: which frame to send to which replica, and which
 //! replies to deliver. `synod-transport` carries its frames over QUIC, the simulator over unreliable links.
 
+mod allowance;
 mod event;
 mod queries;
 mod routing;
 mod runs;
 mod session;
-mod window;
 
 pub use event::{Event, SessionCounters, SessionError, SubmitError};
 pub use runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};

@@ -15,11 +15,11 @@ use crate::queue::Queue;
 use crate::wire::Frame;
 use crate::wire::client::{ClientMessage, ReadMode, ServerMessage};
 
+use super::allowance::Allowance;
 use super::event::{Event, SessionCounters, SessionError, SubmitError};
 use super::queries::PendingQueries;
 use super::routing::Routing;
 use super::runs::{OUTSTANDING_BYTES_MAX, Run, Runs};
-use super::window::Window;
 use held::HeldCommands;
 
 pub use answers::BUSY_NS_MAX;
@@ -81,7 +81,7 @@ pub struct Session {
     /// Where the last resend started, if nothing has been acknowledged since.
     resent_from: Option<CommandNumber>,
     paused_until: Option<Time>,
-    window: Window,
+    allowance: Allowance,
     /// The last time anything came back, or when sending started.
     waiting_since: Time,
     retry_factor: u64,
@@ -118,7 +118,7 @@ impl Session {
             sent_below: first,
             resent_from: None,
             paused_until: None,
-            window: Window::UNLIMITED,
+            allowance: Allowance::UNLIMITED,
             waiting_since: Time::default(),
             retry_factor: 1,
             attach_due: false,
@@ -186,7 +186,7 @@ impl Session {
     /// wait here for those before them.
     pub fn room(&self) -> u64 {
         let outstanding_max = u64::from(self.config.outstanding_max);
-        let capacity = self.window.capacity.min(outstanding_max);
+        let capacity = self.allowance.capacity.min(outstanding_max);
         capacity.saturating_sub(self.outstanding())
     }
 
@@ -307,7 +307,7 @@ impl Session {
             self.counters.retries += 1;
             self.wishes_others = true;
             self.retry_factor = (self.retry_factor * 2).min(RETRY_FACTOR_MAX);
-            self.window.on_silence(self.on_the_way());
+            self.allowance.on_silence(self.on_the_way());
             // A stalled leader already has all the requests, and another replica could only send the session back to
             // it.
             self.probing = true;
@@ -403,7 +403,7 @@ impl Session {
 
     fn has_request_to_send(&self) -> bool {
         let sent = self.on_the_way();
-        let has_room = sent < self.window.sendable && (sent == 0 || !self.probing);
+        let has_room = sent < self.allowance.sendable && (sent == 0 || !self.probing);
         self.cursor < self.runs.next() && has_room
     }
 

@@ -67,7 +67,7 @@ impl Session {
     fn acknowledge(&mut self, now: Time, end: CommandNumber, count: u64) {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
-        self.window.on_answered(count);
+        self.allowance.on_answered(count);
         self.progress(now);
     }
 
@@ -119,7 +119,7 @@ impl Session {
                 // A refusal as busy shows that the replica is alive.
                 self.wait_from(now);
                 self.rewind(refused.expected);
-                self.window.on_busy(self.on_the_way());
+                self.allowance.on_busy(self.on_the_way());
                 // Requests sent after the refused one will be refused because of the gap. That has been dealt with
                 // already.
                 self.resent_from = Some(self.cursor);

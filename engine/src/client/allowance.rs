@@ -6,15 +6,15 @@ const ANSWERS_PER_GROWTH: u64 = 16;
 
 /// A refusal shows how much a leader takes in. Silence does not, so it only holds back what is sent, and not what is submitted.
 #[derive(Clone, Copy, Debug)]
-pub struct Window {
+pub struct Allowance {
     /// As many commands as the leader had accepted when it was last busy, plus some for each reply since.
     pub capacity: u64,
     /// How many may be sent: the capacity, or less after silence.
     pub sendable: u64,
 }
 
-impl Window {
-    pub const UNLIMITED: Window = Window {
+impl Allowance {
+    pub const UNLIMITED: Allowance = Allowance {
         capacity: u64::MAX,
         sendable: u64::MAX,
     };
