@@ -26,6 +26,7 @@ mod leading;
 mod learner;
 mod leases;
 mod linger;
+mod listed_snapshot;
 mod lone;
 mod newcomer;
 mod one;

@@ -16,14 +16,14 @@ use synod_engine::message::{Accept, Record, SnapshotInfo, Value};
 use synod_engine::metrics::Report;
 use synod_engine::recovery::{DiskSummary, Hole, Recovery, RecoveryError};
 use synod_engine::reply::Reply;
-use synod_engine::seams::{
-    Network, Origin, SnapshotEvent, SnapshotStore, StateMachine, Wal, WalError, WalRead,
-};
+use synod_engine::seams::{Network, Origin, StateMachine, Wal, WalError, WalRead};
 use synod_engine::sessions::{Sessions, session_id};
 use synod_engine::snapshot::{NoSnapshots, RestoredState};
 use synod_engine::state::State;
 use synod_engine::wire::client::Request;
 use synod_engine::wire::{Frame, Lane};
+
+use crate::listed_snapshot::ListedSnapshot;
 
 use super::ballot;
 use super::one::config;
@@ -55,44 +55,6 @@ impl Wal for Appended {
     }
 
     fn trim(&mut self, _floor: Slot) {}
-
-    fn report_metrics(&self, _report: &mut Report<'_>) {}
-}
-
-/// A place with one snapshot, which came from there.
-struct One([SnapshotInfo; 1], Origin);
-
-impl SnapshotStore for One {
-    fn complete(&self) -> &[SnapshotInfo] {
-        &self.0
-    }
-
-    fn begin(&mut self, _slot: Slot) {}
-
-    fn append(&mut self, _bytes: Bytes) {}
-
-    fn backlog(&self) -> usize {
-        0
-    }
-
-    fn finish(&mut self, _checksum: u64, _origin: Origin) {}
-
-    fn origin(&self, slot: Slot) -> Origin {
-        assert_eq!(slot, self.0[0].slot);
-        self.1
-    }
-
-    fn abandon(&mut self) {}
-
-    fn read(&mut self, _slot: Slot, _offset: u64, _bytes_max: usize) -> bool {
-        false
-    }
-
-    fn poll(&mut self) -> Option<SnapshotEvent> {
-        None
-    }
-
-    fn drop_below(&mut self, _slot: Slot) {}
 
     fn report_metrics(&self, _report: &mut Report<'_>) {}
 }
@@ -363,7 +325,13 @@ fn starts_over_stale(stale: &[(Lsn, Record)], origin: Origin, floor: u64) -> Vec
     };
     let wal = Appended::default();
     let driver = recovery
-        .start(Time(0), wal.clone(), Nothing, One([info], origin), disk)
+        .start(
+            Time(0),
+            wal.clone(),
+            Nothing,
+            ListedSnapshot::new(info, origin),
+            disk,
+        )
         .expect("there is a snapshot");
     let appended = wal.0.take();
     assert_eq!(driver.replica().appended().0, 10 + appended.len() as u64);
