@@ -4,7 +4,7 @@
 //! computes and waits for nothing. In small steps, the memory for the next ones is fetched while the checksum is computed.
 
 /// The `crc32c` crate is fast for multiples of 768 bytes that begin at a multiple of [`WORD_BYTES`].
-const STEP_BYTES: usize = 4 * 768;
+const STEP_BYTES: usize = 2 * 768;
 const WORD_BYTES: usize = 8;
 /// How far ahead of the copy memory is asked for.
 const AHEAD_BYTES: usize = 2 * STEP_BYTES;
@@ -20,9 +20,9 @@ pub fn checked_copy(from: &[u8], to: &mut [u8], mut crc: u32) -> u32 {
     while at < from.len() {
         end = from.len().min(end + STEP_BYTES);
         to[at..end].copy_from_slice(&from[at..end]);
-        let ahead = to.iter().take(end + AHEAD_BYTES).skip(at + AHEAD_BYTES);
-        for line in ahead.step_by(LINE_BYTES) {
-            branches::prefetch_read_data::<u8, SECOND_LEVEL>(line);
+        for ahead in (at + AHEAD_BYTES..from.len().min(end + AHEAD_BYTES)).step_by(LINE_BYTES) {
+            branches::prefetch_read_data::<u8, SECOND_LEVEL>(to.as_ptr().wrapping_add(ahead));
+            branches::prefetch_read_data::<u8, SECOND_LEVEL>(from.as_ptr().wrapping_add(ahead));
         }
         crc = crc32c::crc32c_append(crc, &from[at..end]);
         at = end;
