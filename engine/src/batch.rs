@@ -27,8 +27,8 @@ pub struct Batcher {
     open: BytesMut,
     turns: Turns,
     bytes: usize,
-    /// About the size of the longest of the last batches. The next one starts with half as much room again, so that it is not
-    /// moved as it grows: long and short ones often take turns.
+    /// About the size of the longest of the last batches that were gathered in `open`. The next one starts with half as much room
+    /// again, so that it is not moved as it grows: long and short ones often take turns.
     recent_bytes: usize,
     /// The frame from which the next entry was probably decoded, if that is long.
     long_frame: Option<Bytes>,
@@ -140,6 +140,8 @@ impl Batcher {
             self.append(&next);
         }
         self.turns.end_batch();
+        let faded = self.recent_bytes - self.recent_bytes / 16;
+        self.recent_bytes = self.open.len().max(faded);
         self.closed.push_back(self.open.split().freeze());
     }
 
@@ -153,8 +155,6 @@ impl Batcher {
         }
         let value = self.closed.pop_front().expect("something is waiting");
         self.bytes -= value.len();
-        let faded = self.recent_bytes - self.recent_bytes / 16;
-        self.recent_bytes = value.len().max(faded);
         Some(value)
     }
 
@@ -324,6 +324,17 @@ mod tests {
         }
         assert_eq!(batcher.closed.len(), 2);
         assert!(batcher.next_bytes() >= LONG_VALUE_BYTES);
+    }
+
+    #[test]
+    fn a_request_that_was_not_copied_makes_no_later_buffer_larger() {
+        let mut batcher = Batcher::new(1 << 20);
+        for (request, frame) in [arrived(1, LONG_VALUE_BYTES), arrived(2, 10)] {
+            batcher.take();
+            batcher.note_frame(&frame);
+            batcher.push(&request.into());
+        }
+        assert!(batcher.open.capacity() < 1_000);
     }
 
     #[test]
