@@ -57,13 +57,9 @@ impl Batcher {
     /// The least that the next batch has. A short one that was closed for a long request counts together with that, or it would hold
     /// it up. What waits for the turn of its session does not count.
     pub fn next_bytes(&self) -> usize {
-        let after_next = self.closed.get(1).map_or(0, Bytes::len);
-        let long = if after_next >= LONG_VALUE_BYTES {
-            after_next
-        } else {
-            0
-        };
-        self.closed.front().map_or(self.open.len(), Bytes::len) + long
+        let after_next = self.closed.get(1).map(Bytes::len);
+        let long = after_next.filter(|bytes| *bytes >= LONG_VALUE_BYTES);
+        self.closed.front().map_or(self.open.len(), Bytes::len) + long.unwrap_or(0)
     }
 
     /// Whether as much is waiting as a batch should have.
@@ -97,9 +93,9 @@ impl Batcher {
             && self.turns.next_bytes().is_none()
             && let Some(value) = within(&frame, request)
         {
-            match self.open.is_empty() {
-                true => self.turns.end_batch(),
-                false => self.close(),
+            // For the turns, the batch goes on. A session would seem modest in one that had only the rest of what it has sent.
+            if !self.open.is_empty() {
+                self.closed.push_back(self.open.split().freeze());
             }
             self.closed.push_back(value);
             return false;
@@ -335,6 +331,23 @@ mod tests {
             batcher.push(&request.into());
         }
         assert!(batcher.open.capacity() < 1_000);
+    }
+
+    /// Otherwise its next long request would be cut into pieces for the sake of its own short one.
+    #[test]
+    fn a_session_does_not_seem_modest_for_what_follows_its_long_request() {
+        let mut batcher = Batcher::new(1 << 20);
+        for round in [
+            [LONG_VALUE_BYTES, 10, 10],
+            [10, LONG_VALUE_BYTES, 10],
+            [LONG_VALUE_BYTES; 3],
+        ] {
+            for (request, frame) in round.map(|bytes| arrived(1, bytes)) {
+                batcher.note_frame(&frame);
+                assert!(!batcher.push(&request.into()), "in {round:?}");
+            }
+            while batcher.take().is_some() {}
+        }
     }
 
     #[test]
