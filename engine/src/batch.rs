@@ -10,7 +10,6 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 
 use crate::entry::Entry;
-use crate::flow::LONG_VALUE_BYTES;
 use crate::message::Value;
 use crate::turns::Turns;
 use crate::wire::DecodeError;
@@ -27,11 +26,9 @@ pub struct Batcher {
     open: BytesMut,
     turns: Turns,
     bytes: usize,
-    /// About the size of the longest of the last batches that were gathered in `open`. The next one starts with half as much room
-    /// again, so that it is not moved as it grows: long and short ones often take turns.
+    /// About the size of the longest of the last batches. The next one starts with half as much room again, so that it is not
+    /// moved as it grows: long and short ones often take turns.
     recent_bytes: usize,
-    /// The frame from which the next entry was probably decoded, if that is long.
-    long_frame: Option<Bytes>,
 }
 
 impl Batcher {
@@ -45,7 +42,6 @@ impl Batcher {
             turns: Turns::default(),
             bytes: 0,
             recent_bytes: 0,
-            long_frame: None,
         }
     }
 
@@ -54,12 +50,9 @@ impl Batcher {
         self.bytes
     }
 
-    /// The least that the next batch has. A short one that was closed for a long request counts together with that, or it would hold
-    /// it up. What waits for the turn of its session does not count.
+    /// The least that the next batch has. What waits for the turn of its session does not count.
     pub fn next_bytes(&self) -> usize {
-        let after_next = self.closed.get(1).map(Bytes::len);
-        let long = after_next.filter(|bytes| *bytes >= LONG_VALUE_BYTES);
-        self.closed.front().map_or(self.open.len(), Bytes::len) + long.unwrap_or(0)
+        self.closed.front().map_or(self.open.len(), Bytes::len)
     }
 
     /// Whether as much is waiting as a batch should have.
@@ -72,34 +65,16 @@ impl Batcher {
         self.aim_bytes = bytes.min(self.batch_bytes_max);
     }
 
-    /// A client has sent this frame. If it is long, and its request is the next entry, that need not be copied: it can be a batch
-    /// where it is.
-    pub fn note_frame(&mut self, frame: &Bytes) {
-        self.long_frame = (frame.len() > LONG_VALUE_BYTES).then(|| frame.clone());
-    }
-
     /// Takes an entry in, for the open batch or for a later turn of its session, and returns whether it has to wait for that.
     /// Entries are never split across slots, but a long request may become several.
     pub fn push(&mut self, entry: &Entry) -> bool {
         let length = entry.encoded_bytes();
         assert!(length <= self.batch_bytes_max, "an entry of {length} bytes");
-        let long_frame = self.long_frame.take();
         if let Some(deferred) = self.turns.defer(entry) {
             self.bytes += deferred;
             return true;
         }
         self.bytes += length;
-        if let (Some(frame), Entry::Commands(request)) = (long_frame, entry)
-            && self.turns.next_bytes().is_none()
-            && let Some(value) = within(&frame, request)
-        {
-            // For the turns, the batch goes on. A session would seem modest in one that had only the rest of what it has sent.
-            if !self.open.is_empty() {
-                self.closed.push_back(self.open.split().freeze());
-            }
-            self.closed.push_back(value);
-            return false;
-        }
         // Who waits for a turn gets one in every batch.
         let reserved = self.turns.next_bytes().unwrap_or(0).min(self.aim_bytes / 2);
         if !self.open.is_empty() && self.open.len() + length > self.aim_bytes - reserved {
@@ -136,8 +111,6 @@ impl Batcher {
             self.append(&next);
         }
         self.turns.end_batch();
-        let faded = self.recent_bytes - self.recent_bytes / 16;
-        self.recent_bytes = self.open.len().max(faded);
         self.closed.push_back(self.open.split().freeze());
     }
 
@@ -151,6 +124,8 @@ impl Batcher {
         }
         let value = self.closed.pop_front().expect("something is waiting");
         self.bytes -= value.len();
+        let faded = self.recent_bytes - self.recent_bytes / 16;
+        self.recent_bytes = value.len().max(faded);
         Some(value)
     }
 
@@ -158,17 +133,6 @@ impl Batcher {
     pub fn clear(&mut self) {
         *self = Batcher::new(self.batch_bytes_max);
     }
-}
-
-/// The end of `frame`, if that is the encoding of `request` and has its commands. Admission may have changed a request.
-fn within(frame: &Bytes, request: &Request) -> Option<Value> {
-    let value = frame.slice(frame.len().checked_sub(request.encoded_bytes())?..);
-    let found = Request::take_checked(&mut value.clone()).ok()?;
-    let identity = |of: &Request| {
-        let place = of.commands.as_ptr_range();
-        (of.session, of.first, of.acknowledged, of.count, place)
-    };
-    (identity(&found) == identity(request)).then_some(value)
 }
 
 /// Maximum number of entries in a batch: a session id has 16 bits for the position of the entry that opened it. This
@@ -213,8 +177,6 @@ mod tests {
 
     use super::*;
     use crate::ids::{CommandNumber, SessionId};
-    use crate::wire::FRAME_PREFIX_BYTES;
-    use crate::wire::client::ClientMessage;
 
     fn request(session: u64, first: u64, commands: &[Vec<u8>]) -> Request {
         let mut encoded = BytesMut::new();
@@ -270,103 +232,6 @@ mod tests {
         let _last = batcher.take();
         let at_first = push(&mut batcher, 1..2);
         assert_eq!(push(&mut batcher, 2..91), at_first);
-    }
-
-    /// A request of this length as a replica receives it, and its frame.
-    fn arrived(first: u64, bytes: usize) -> (Request, Bytes) {
-        let sent = ClientMessage::Request(request(7, first, &[vec![1; bytes]]));
-        let frame = sent.encode().slice(FRAME_PREFIX_BYTES..);
-        match ClientMessage::decode(frame.clone()) {
-            Ok(ClientMessage::Request(request)) => (request, frame),
-            other => panic!("{other:?}"),
-        }
-    }
-
-    /// The number of entries in each batch, and whether it lies in one of the frames. They must be these requests.
-    fn batches(arrivals: &[(Request, Bytes)]) -> Vec<(usize, bool)> {
-        let mut batcher = Batcher::new(1 << 20);
-        for (request, frame) in arrivals {
-            batcher.note_frame(frame);
-            batcher.push(&request.clone().into());
-        }
-        let values: Vec<Value> = std::iter::from_fn(|| batcher.take()).collect();
-        let of = |value: &Value| entries(value.clone()).expect("well-formed");
-        let sent = arrivals.iter().map(|(request, _)| request.clone().into());
-        assert!(values.iter().flat_map(of).eq(sent));
-        let frames = || arrivals.iter().map(|(_, frame)| frame.as_ptr_range());
-        let is_in_place = |value: &Value| frames().any(|frame| frame.contains(&value.as_ptr()));
-        let shape = |value| (of(value).count(), is_in_place(value));
-        values.iter().map(shape).collect()
-    }
-
-    #[test]
-    fn a_long_request_is_not_copied_and_keeps_its_place() {
-        let arrivals = [
-            (1, LONG_VALUE_BYTES),
-            (2, 60_000),
-            (3, 60_000),
-            (4, LONG_VALUE_BYTES),
-        ];
-        let arrivals = arrivals.map(|(first, bytes)| arrived(first, bytes));
-        assert_eq!(batches(&arrivals), [(1, true), (2, false), (1, true)]);
-    }
-
-    #[test]
-    fn a_short_batch_does_not_hold_up_the_long_request_for_which_it_was_closed() {
-        let mut batcher = Batcher::new(1 << 20);
-        for (request, frame) in [arrived(1, 10), arrived(2, LONG_VALUE_BYTES)] {
-            batcher.note_frame(&frame);
-            batcher.push(&request.into());
-        }
-        assert_eq!(batcher.closed.len(), 2);
-        assert!(batcher.next_bytes() >= LONG_VALUE_BYTES);
-    }
-
-    #[test]
-    fn a_request_that_was_not_copied_makes_no_later_buffer_larger() {
-        let mut batcher = Batcher::new(1 << 20);
-        for (request, frame) in [arrived(1, LONG_VALUE_BYTES), arrived(2, 10)] {
-            batcher.take();
-            batcher.note_frame(&frame);
-            batcher.push(&request.into());
-        }
-        assert!(batcher.open.capacity() < 1_000);
-    }
-
-    /// Otherwise its next long request would be cut into pieces for the sake of its own short one.
-    #[test]
-    fn a_session_does_not_seem_modest_for_what_follows_its_long_request() {
-        let mut batcher = Batcher::new(1 << 20);
-        for round in [
-            [LONG_VALUE_BYTES, 10, 10],
-            [10, LONG_VALUE_BYTES, 10],
-            [LONG_VALUE_BYTES; 3],
-        ] {
-            for (request, frame) in round.map(|bytes| arrived(1, bytes)) {
-                batcher.note_frame(&frame);
-                assert!(!batcher.push(&request.into()), "in {round:?}");
-            }
-            while batcher.take().is_some() {}
-        }
-    }
-
-    #[test]
-    fn a_frame_does_not_take_the_place_of_a_request_that_differs_from_it() {
-        let changes: [fn(&mut Request); 4] = [
-            |request| request.session = SessionId(8),
-            |request| request.first = CommandNumber(2),
-            |request| request.acknowledged = CommandNumber(0),
-            |request| {
-                request.commands = [&request.commands[..4], &[2; LONG_VALUE_BYTES]]
-                    .concat()
-                    .into()
-            },
-        ];
-        for change in changes {
-            let (mut request, frame) = arrived(1, LONG_VALUE_BYTES);
-            change(&mut request);
-            assert_eq!(batches(&[(request, frame)]), [(1, false)]);
-        }
     }
 
     #[test]

@@ -295,13 +295,10 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             }
             Arrival::ClientNamed { client, owner } => self.admission.name_client(client, owner),
             Arrival::Client { client, .. } if self.is_expelled(client) => {}
-            Arrival::Client { client, frame } => {
-                self.replica.note_frame(&frame);
-                match ClientMessage::decode(frame) {
-                    Ok(message) => self.take_or_keep(now, client, message),
-                    Err(_) => self.note_malformed(client),
-                }
-            }
+            Arrival::Client { client, frame } => match ClientMessage::decode(frame) {
+                Ok(message) => self.take_or_keep(now, client, message),
+                Err(_) => self.note_malformed(client),
+            },
             Arrival::ClientGone { client } => {
                 self.forget_kept(client);
                 self.admission.client_gone(now, client);

@@ -1,7 +1,5 @@
 //! The replica as proposer: candidacy, Phase 1, and proposals.
 
-use bytes::Bytes;
-
 use crate::entry::VoterChange;
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Accept, Accepted, Confirmation, Message, Prepare, Promise, Reject, Value};
@@ -190,11 +188,6 @@ impl Replica {
         {
             self.propose(now, value, out);
         }
-    }
-
-    /// A client has sent this frame, which may spare the next entry a copy. Nothing else depends on it.
-    pub fn note_frame(&mut self, frame: &Bytes) {
-        self.batcher.note_frame(frame);
     }
 
     /// Whether anything depends on the disk of this replica. A leader that is ahead of the others needs theirs first.

@@ -101,9 +101,6 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
     }
 
     fn take(&mut self, now: Time, arrival: Arrival) {
-        if let Arrival::Client { frame, .. } = &arrival {
-            self.batcher.note_frame(frame);
-        }
         match arrival {
             Arrival::Peer { from, frame } => {
                 if self.protocol.receive(from, frame).is_err() {
