@@ -21,12 +21,17 @@ pub const SESSION_TURN_BYTES: usize = 16 << 10;
 const BATCHES_REMEMBERED: usize = 8;
 /// Each batch forgets this fraction of the modest sessions that are expected.
 const FADING: usize = 16;
+/// A session is not modest for this many batches after it was greedy, however little it has in them. Otherwise the short requests
+/// of heavy clients would get each other's long ones cut, whose replies come in pieces and lead to further short requests.
+const BATCHES_GREEDY: u8 = 32;
 
 /// What each session has in the open batch, and what greedy ones have beyond that.
 #[derive(Clone, Debug, Default)]
 pub struct Turns {
     shares: IdMap<SessionId, usize>,
-    /// The number of sessions in the open batch that are not greedy.
+    /// The sessions that were greedy lately, and for how many more batches that counts.
+    greedy: IdMap<SessionId, u8>,
+    /// The number of sessions in the open batch that are not among those.
     modest: usize,
     /// The most that a recent batch had, times [`BATCHES_REMEMBERED`].
     remembered: usize,
@@ -62,12 +67,11 @@ impl Turns {
         let before = *share;
         *share += bytes;
         if *share <= SESSION_TURN_BYTES {
-            self.modest += usize::from(before == 0);
+            self.modest += usize::from(before == 0 && !self.greedy.contains_key(&session));
             return false;
         }
-        if (1..=SESSION_TURN_BYTES).contains(&before) {
-            self.modest -= 1;
-        }
+        let was_greedy = self.greedy.insert(session, BATCHES_GREEDY).is_some();
+        self.modest -= usize::from(before > 0 && !was_greedy);
         self.modest > 0 || self.remembered > 0
     }
 
@@ -107,6 +111,10 @@ impl Turns {
         self.remembered = faded.max(self.modest * BATCHES_REMEMBERED);
         self.modest = 0;
         self.shares.clear();
+        self.greedy.retain(|session, batches| {
+            *batches -= u8::from(!self.waiting.contains_key(session));
+            *batches > 0
+        });
     }
 }
 
@@ -245,6 +253,37 @@ mod tests {
     #[test]
     fn one_modest_session_costs_a_greedy_one_only_the_slots_that_they_share() {
         assert_eq!(batches_after(1), [4_096; 100]);
+    }
+
+    /// The replies to a request that was cut come in pieces, and make a closed loop send short requests. If those counted as modest,
+    /// heavy clients would keep each other's requests cut for ever.
+    #[test]
+    fn the_short_requests_of_a_heavy_session_do_not_get_long_ones_cut() {
+        let (mut batcher, mut next) = (Batcher::new(BATCH_BYTES_MAX), HashMap::new());
+        let mut sent = [1; 3];
+        for slot in 0..60 {
+            for (session, sent) in sent.iter_mut().enumerate() {
+                let is_short = slot > 0 && slot % 3 == session;
+                let count = if is_short { 2 } else { 2_000 };
+                let is_cut = batcher.push(&request(session as u64 + 1, *sent, count));
+                assert!(!is_cut, "slot {slot}, session {session}");
+                *sent += u64::from(count);
+            }
+            take(&mut batcher, &mut next);
+        }
+    }
+
+    #[test]
+    fn a_session_that_was_greedy_long_ago_is_modest_again() {
+        let mut batcher = Batcher::new(BATCH_BYTES_MAX);
+        batcher.push(&request(1, 1, 2_000));
+        batcher.take();
+        for first in 2_001..=2_000 + u64::from(BATCHES_GREEDY) {
+            batcher.push(&request(1, first, 1));
+            batcher.take();
+        }
+        batcher.push(&request(1, 2_001 + u64::from(BATCHES_GREEDY), 1));
+        assert!(batcher.push(&request(2, 1, 2_000)), "it has to wait");
     }
 
     #[test]
