@@ -146,6 +146,7 @@ pub mod metrics;
 pub mod output;
 #[doc(hidden)]
 pub mod paxos;
+pub mod prefetch;
 pub mod queries;
 pub mod queue;
 pub mod quorum;

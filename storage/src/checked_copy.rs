@@ -3,14 +3,13 @@
 //! A buffer of the log is in no cache when its turn comes, so a copy into it waits for memory and computes nothing. A checksum
 //! computes and waits for nothing. In small steps, the memory for the next ones is fetched while the checksum is computed.
 
+use synod_engine::prefetch::{Prefetch, Region};
+
 /// The `crc32c` crate is fast for multiples of 768 bytes that begin at a multiple of [`WORD_BYTES`].
 const STEP_BYTES: usize = 2 * 768;
 const WORD_BYTES: usize = 8;
 /// How far ahead of the copy memory is asked for.
 const AHEAD_BYTES: usize = 2 * STEP_BYTES;
-const LINE_BYTES: usize = 64;
-/// The cache into which it is loaded (docs/decisions/50-prefetches.md).
-const SECOND_LEVEL: i32 = 1;
 
 /// Copies `from` to `to`, which is as long, and returns the CRC-32C `crc` continued over those bytes.
 pub fn checked_copy(from: &[u8], to: &mut [u8], mut crc: u32) -> u32 {
@@ -20,10 +19,8 @@ pub fn checked_copy(from: &[u8], to: &mut [u8], mut crc: u32) -> u32 {
     while at < from.len() {
         end = from.len().min(end + STEP_BYTES);
         to[at..end].copy_from_slice(&from[at..end]);
-        for ahead in (at + AHEAD_BYTES..from.len().min(end + AHEAD_BYTES)).step_by(LINE_BYTES) {
-            branches::prefetch_read_data::<u8, SECOND_LEVEL>(to.as_ptr().wrapping_add(ahead));
-            branches::prefetch_read_data::<u8, SECOND_LEVEL>(from.as_ptr().wrapping_add(ahead));
-        }
+        let [first, last] = [at, end].map(|place| from.len().min(place + AHEAD_BYTES));
+        [Region::of(&to[first..last]), Region::of(&from[first..last])].prefetch();
         crc = crc32c::crc32c_append(crc, &from[at..end]);
         at = end;
     }

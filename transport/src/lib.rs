@@ -17,7 +17,6 @@ mod arrivals;
 mod authority;
 mod backoff;
 mod busy;
-mod cache;
 mod calls;
 mod certificate;
 mod certificates;

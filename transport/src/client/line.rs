@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quinn::ConnectionError;
 use quinn_proto::Dir;
 use synod_engine::ids::ReplicaId;
+use synod_engine::prefetch::Prefetch;
 use synod_engine::wire::client::ServerMessage;
 use tokio::sync::{Notify, mpsc, oneshot};
 
@@ -14,7 +15,6 @@ use super::keep_alive::{Due, KeepAlive, LOOK_EVERY};
 use super::orders::{Call, Callee};
 use super::refusal::Refusal;
 use super::shared::{Footprint, QUEUE_BYTES_LIMIT, Shared};
-use crate::cache::Prefetch;
 use crate::clock::Clock;
 use crate::close;
 use crate::driver::end::End;

@@ -35,6 +35,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::client::{Session, SessionConfig, SubmitError};
 use synod_engine::ids::{ClusterId, CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
+use synod_engine::prefetch::{Prefetch, Region};
 use synod_engine::wire::client::{LENGTH_BYTES, ReadMode, ReplicaStatus, Replies};
 use tokio::sync::Notify;
 
@@ -42,7 +43,6 @@ use self::connections::Connections;
 use self::member::{Member, Mode};
 use self::shared::Shared;
 use crate::address::Address;
-use crate::cache::{Prefetch, Region};
 use crate::identity::Identity;
 use crate::lookup::Resolver;
 

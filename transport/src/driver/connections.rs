@@ -9,6 +9,7 @@ use quinn_proto::{
     ConnectionHandle, DatagramEvent, EndpointConfig, EndpointEvent, Incoming, Transmit,
 };
 use synod_engine::ids::ReplicaId;
+use synod_engine::prefetch::{Prefetch, Region};
 
 use super::client::ClientStream;
 use super::deadlines::Deadlines;
@@ -17,7 +18,6 @@ use super::greeting::{ClientGreeting, PeerGreeting};
 use super::peer::PeerStreams;
 use super::received::Received;
 use super::redundancy::{PathState, ROUND_TRIP_MIN, Redundancy};
-use crate::cache::{Prefetch, Region};
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;

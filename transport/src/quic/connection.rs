@@ -11,13 +11,13 @@ use quinn_proto::{
     Transmit, VarInt,
 };
 use synod_engine::ids::Time;
+use synod_engine::prefetch::Prefetch;
 
 use super::established::Established;
 use super::parameters::{Parameters, ResetToken};
 use super::recv_stream::Ended;
 use super::session::Session;
 use super::streams::Streams;
-use crate::cache::Prefetch;
 use crate::path::MTU_MIN;
 use crate::paths::Discovery;
 

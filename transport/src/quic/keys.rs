@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use quinn_proto::{TransportError, TransportErrorCode};
 use rustls::quic::{self, DirectionalKeys, PacketKey, PacketKeySet, Secrets};
+use synod_engine::prefetch::{Prefetch, Region};
 
 use super::header::ID_BYTES;
 use super::violation;
-use crate::cache::{Prefetch, Region};
 
 /// The same for all algorithms of TLS 1.3.
 pub const TAG_BYTES: usize = 16;

@@ -1,9 +1,9 @@
 //! The memory that a command and its reply need in the client library.
 
 use synod_engine::ids::ReplicaId;
+use synod_engine::prefetch::Region;
 
 use super::{Core, Shared};
-use crate::cache::Region;
 
 /// A waker points to the head of its task, and what the task has to remember follows. That is a guess, which holds for tokio.
 const TASK_BYTES: usize = 256;

@@ -18,7 +18,9 @@ pub trait Prefetch {
 /// ask for everything at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Region {
+    /// Of its first byte.
     pub address: usize,
+    /// Its size.
     pub bytes: usize,
 }
 
@@ -33,6 +35,7 @@ impl Region {
 }
 
 impl Prefetch for Region {
+    #[inline]
     fn prefetch(&self) {
         let end = self.address + self.bytes;
         for line in self.address / LINE_BYTES..end.div_ceil(LINE_BYTES) {
