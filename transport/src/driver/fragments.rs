@@ -17,12 +17,11 @@
 
 use std::ops::Range;
 
-use crate::paths::FRAGMENT_HEADER_BYTES;
+use crate::paths::FRAGMENT_HEADER_BYTES as HEADER_BYTES;
 
 /// No QUIC packet begins with this byte, nor does another protocol that may share its port (RFC 9443, section 3). That relies on
 /// the fixed bit of QUIC, which replicas therefore do not allow anybody to vary. Earlier releases had other fragments, which began with 0x0b.
 const MARK: u8 = 0x0c;
-pub const HEADER_BYTES: usize = FRAGMENT_HEADER_BYTES;
 
 /// A datagram that is part of a packet.
 pub struct Fragment<'a> {
@@ -45,6 +44,47 @@ impl Fragment<'_> {
             part,
         })
     }
+
+    /// That of its packet, if this is the first fragment. The last one may be shorter.
+    pub fn shape(&self) -> Shape {
+        Shape {
+            packet_bytes: self.packet_bytes,
+            part_bytes: self.part.len(),
+        }
+    }
+}
+
+/// How a packet is divided.
+#[derive(Clone, Copy)]
+pub struct Shape {
+    pub packet_bytes: usize,
+    /// What a fragment has behind its header. Not 0.
+    pub part_bytes: usize,
+}
+
+impl Shape {
+    pub fn fragments(self) -> usize {
+        self.packet_bytes.div_ceil(self.part_bytes)
+    }
+
+    /// The length of a fragment with its header.
+    pub fn datagram_bytes(self) -> usize {
+        HEADER_BYTES + self.part_bytes
+    }
+
+    /// The length of the packet with the headers of all its fragments.
+    pub fn fragmented_bytes(self) -> usize {
+        self.packet_bytes + self.fragments() * HEADER_BYTES
+    }
+
+    /// Which bytes the header of a fragment covers, and where they are kept. Those that earlier headers have displaced may be among them, and
+    /// near the end there may be fewer than a header has.
+    fn displaced(self, index: usize) -> (Range<usize>, usize) {
+        let at = index * self.datagram_bytes();
+        let end = self.packet_bytes + index * HEADER_BYTES;
+        let covered = at..end.min(at + HEADER_BYTES);
+        (covered, end.max(at + HEADER_BYTES))
+    }
 }
 
 /// How many datagrams of at most `datagram_bytes_max` a packet needs.
@@ -61,14 +101,20 @@ pub fn cut(
     packet: &mut u8,
 ) -> usize {
     let part_bytes = packet_bytes.div_ceil(fragments_of(packet_bytes, datagram_bytes_max));
-    let datagram_bytes = HEADER_BYTES + part_bytes;
-    let stride = packet_bytes.div_ceil(part_bytes) * datagram_bytes;
+    let full = Shape {
+        packet_bytes,
+        part_bytes,
+    };
+    let stride = full.fragments() * full.datagram_bytes();
     let (bytes, packets) = (train.len(), train.len().div_ceil(packet_bytes));
     for nth in (0..packets).rev() {
         let (from, to) = (nth * packet_bytes, nth * stride);
         let length = packet_bytes.min(bytes - from);
-        let fragments = length.div_ceil(part_bytes);
-        let end = to + length + fragments * HEADER_BYTES;
+        let shape = Shape {
+            packet_bytes: length,
+            part_bytes,
+        };
+        let end = to + shape.fragmented_bytes();
         match nth + 1 == packets {
             true => train.resize(end, 0),
             false => train[end..to + stride].fill(0),
@@ -80,32 +126,23 @@ pub fn cut(
         let fitting = u16::try_from(length).expect("QUIC's packets fit into a datagram");
         let [low, high] = fitting.to_le_bytes();
         let datagrams = &mut train[to..end];
-        for index in 0..fragments {
-            let (covered, kept_at) = displaced(index, (part_bytes, length));
+        for index in 0..shape.fragments() {
+            let (covered, kept_at) = shape.displaced(index);
             datagrams.copy_within(covered.clone(), kept_at);
             let header = [MARK, number, index as u8, low, high];
             datagrams[covered.start..][..HEADER_BYTES].copy_from_slice(&header);
         }
     }
     *packet = packet.wrapping_add(packets as u8);
-    datagram_bytes
+    full.datagram_bytes()
 }
 
 /// Turns all the fragments of a packet, which lie back to back, into that packet. It then has the first `packet_bytes`.
-pub fn mend(datagrams: &mut [u8], (part_bytes, packet_bytes): (usize, usize)) {
-    for index in (0..packet_bytes.div_ceil(part_bytes)).rev() {
-        let (covered, kept_at) = displaced(index, (part_bytes, packet_bytes));
+pub fn mend(datagrams: &mut [u8], shape: Shape) {
+    for index in (0..shape.fragments()).rev() {
+        let (covered, kept_at) = shape.displaced(index);
         datagrams.copy_within(kept_at..kept_at + covered.len(), covered.start);
     }
-}
-
-/// Which bytes the header of a fragment covers, and where they are kept. Those that earlier headers have displaced may be among them, and
-/// near the end there may be fewer than a header has.
-fn displaced(index: usize, (part_bytes, packet_bytes): (usize, usize)) -> (Range<usize>, usize) {
-    let at = index * (HEADER_BYTES + part_bytes);
-    let end = packet_bytes + index * HEADER_BYTES;
-    let covered = at..end.min(at + HEADER_BYTES);
-    (covered, end.max(at + HEADER_BYTES))
 }
 
 #[cfg(test)]
@@ -123,7 +160,13 @@ mod tests {
             let mut train = packets.clone();
             let part_bytes = cut((&mut train, FULL), datagram_bytes_max, &mut 0) - HEADER_BYTES;
             let second = &mut train[FULL.div_ceil(part_bytes) * (HEADER_BYTES + part_bytes)..];
-            mend(second, (part_bytes, length));
+            mend(
+                second,
+                Shape {
+                    packet_bytes: length,
+                    part_bytes,
+                },
+            );
             assert_eq!(second[..length], packets[FULL..]);
         }
     }

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 
 use bytes::BytesMut;
 
-use super::fragments::{Fragment, HEADER_BYTES, mend};
+use super::fragments::{Fragment, Shape, mend};
 use super::received::Received;
 use crate::counters::Counters;
 use crate::limits::UNFINISHED_PACKETS_MAX;
-use crate::paths::{FRAGMENTS_MAX, PACKET_BYTES_MAX};
+use crate::paths::{FRAGMENT_HEADER_BYTES, FRAGMENTS_MAX, PACKET_BYTES_MAX};
 
 /// Each sender has one unfinished packet at most, whose fragments have to come in order. Otherwise it is lost, and QUIC sends its
 /// contents again. A sender to whom that happens often returns to packets that its path carries.
@@ -22,9 +22,7 @@ pub struct Reassembly {
 struct Unfinished {
     from: SocketAddr,
     packet: u8,
-    packet_bytes: usize,
-    /// What the first fragment has of it.
-    part_bytes: usize,
+    shape: Shape,
     /// The number of fragments in `contents`.
     fragments: usize,
     contents: BytesMut,
@@ -41,11 +39,11 @@ impl Reassembly {
             let Some(fragment) = Fragment::of(received.peek()) else {
                 return received.take();
             };
-            if let Some(fragments) = whole_packet(&fragment, &received.bytes) {
+            if is_whole_packet(&fragment, &received.bytes) {
                 self.drop_at(self.place_of(received.from), counters);
                 counters.udp_reassembled_packets.add(1);
-                let shape = (fragment.part.len(), fragment.packet_bytes);
-                let bytes = fragments * (HEADER_BYTES + fragment.part.len());
+                let shape = fragment.shape();
+                let bytes = shape.fragments() * shape.datagram_bytes();
                 let datagrams = received.bytes.split_to(bytes.min(received.bytes.len()));
                 return Some(mended(datagrams, shape));
             }
@@ -75,13 +73,13 @@ impl Reassembly {
             counters.udp_fragments_dropped.add(1);
             return None;
         }
-        let shape = (unfinished.part_bytes, unfinished.packet_bytes);
-        for bytes in [&[0; HEADER_BYTES], fragment.part] {
-            let missing = fragmented_bytes(shape) - unfinished.contents.len();
+        let shape = unfinished.shape;
+        for bytes in [&[0; FRAGMENT_HEADER_BYTES], fragment.part] {
+            let missing = shape.fragmented_bytes() - unfinished.contents.len();
             (unfinished.contents).extend_from_slice(&bytes[..bytes.len().min(missing)]);
         }
         unfinished.fragments += 1;
-        if unfinished.contents.len() < fragmented_bytes(shape) {
+        if unfinished.contents.len() < shape.fragmented_bytes() {
             return None;
         }
         counters.udp_reassembled_packets.add(1);
@@ -106,13 +104,9 @@ impl Reassembly {
         self.unfinished.push_back(Unfinished {
             from,
             packet: first.packet,
-            packet_bytes: first.packet_bytes,
-            part_bytes: first.part.len(),
+            shape: first.shape(),
             fragments: 0,
-            contents: BytesMut::with_capacity(fragmented_bytes((
-                first.part.len(),
-                first.packet_bytes,
-            ))),
+            contents: BytesMut::with_capacity(first.shape().fragmented_bytes()),
         });
         Some(self.unfinished.len() - 1)
     }
@@ -134,39 +128,30 @@ fn begins_packet(first: &Fragment) -> bool {
     first.index == 0 && (1..=bytes_max).contains(&first.packet_bytes)
 }
 
-/// The length of a packet with the headers of all its fragments.
-fn fragmented_bytes((part_bytes, packet_bytes): (usize, usize)) -> usize {
-    packet_bytes + packet_bytes.div_ceil(part_bytes) * HEADER_BYTES
-}
-
-/// How many fragments the packet has, if `train` begins with all of them, of which `first` is the first. That is the usual case.
-fn whole_packet(first: &Fragment, train: &[u8]) -> Option<usize> {
-    if !begins_packet(first) {
-        return None;
+/// Whether `train` begins with all the fragments of a packet, of which `first` is the first. That is the usual case.
+fn is_whole_packet(first: &Fragment, train: &[u8]) -> bool {
+    let shape = first.shape();
+    if !begins_packet(first) || train.len() < shape.fragmented_bytes() {
+        return false;
     }
-    let fragments = first.packet_bytes.div_ceil(first.part.len());
-    let datagrams = train.get(..first.packet_bytes + fragments * HEADER_BYTES)?;
-    let mut datagrams = datagrams
-        .chunks(HEADER_BYTES + first.part.len())
-        .enumerate();
-    let are_in_order = datagrams.all(|(index, datagram)| {
+    let datagrams = train[..shape.fragmented_bytes()].chunks(shape.datagram_bytes());
+    datagrams.enumerate().all(|(index, datagram)| {
         Fragment::of(datagram).is_some_and(|each| {
             (each.packet, each.packet_bytes, usize::from(each.index))
                 == (first.packet, first.packet_bytes, index)
         })
-    });
-    are_in_order.then_some(fragments)
+    })
 }
 
-fn mended(mut datagrams: BytesMut, shape @ (_, packet_bytes): (usize, usize)) -> BytesMut {
+fn mended(mut datagrams: BytesMut, shape: Shape) -> BytesMut {
     mend(&mut datagrams, shape);
-    datagrams.truncate(packet_bytes);
+    datagrams.truncate(shape.packet_bytes);
     datagrams
 }
 
 impl Unfinished {
     fn has(&self, fragment: &Fragment) -> bool {
-        (self.packet, self.packet_bytes) == (fragment.packet, fragment.packet_bytes)
+        (self.packet, self.shape.packet_bytes) == (fragment.packet, fragment.packet_bytes)
     }
 }
 
@@ -241,7 +226,7 @@ mod tests {
             packet_bytes in 1_201..=usize::from(PACKET_BYTES_MAX),
             bytes in 1..60_000_usize,
             at_a_time in 1..64_usize,
-            spoiled in proptest::option::of((any::<prop::sample::Index>(), 1..HEADER_BYTES, any::<u8>())),
+            spoiled in proptest::option::of((any::<prop::sample::Index>(), 1..FRAGMENT_HEADER_BYTES, any::<u8>())),
         ) {
             let [mut datagrams, _] = train(bytes, packet_bytes, 1_472);
             if let Some((which, at, byte)) = spoiled {
@@ -291,7 +276,7 @@ mod tests {
     #[test]
     fn a_packet_in_tiny_fragments_is_refused() {
         for (fragments, whole) in [(FRAGMENTS_MAX, 1), (FRAGMENTS_MAX + 1, 0)] {
-            let [datagrams, _] = train(fragments, fragments, HEADER_BYTES + 1);
+            let [datagrams, _] = train(fragments, fragments, FRAGMENT_HEADER_BYTES + 1);
             let (one_by_one, _) = reassembled(datagrams.iter().map(|each| (1, each)));
             assert_eq!(one_by_one.len(), whole);
             assert_eq!(from_trains(&datagrams, fragments), one_by_one);

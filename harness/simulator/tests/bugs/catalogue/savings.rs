@@ -99,8 +99,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             REASSEMBLY,
-            "«are_in_order».then_some(fragments)",
-            "true",
+            "== «(first.packet, first.packet_bytes, index)»",
+            "(each.packet, each.packet_bytes, usize::from(each.index))",
         )],
     ),
     Bug::tested(
