@@ -70,7 +70,7 @@ pub struct Limits {
     /// The retry delay for requests refused because the inbox is full.
     pub busy_retry_us: u32,
     /// The maximum number of packets that the event loop's own driver passes to the kernel at once. The kernel, or the
-    /// network card, divides them; 1 is for a card that does it wrongly.
+    /// network card, divides them; 1 is for a card that does it wrongly. With fewer than 32, no packet is sent in fragments.
     pub gso_packets_max: usize,
     /// The newest version of the network format to speak. An older one imitates an earlier release.
     pub protocol_max: u16,

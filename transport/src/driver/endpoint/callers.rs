@@ -17,7 +17,7 @@ use crate::endpoint;
 use crate::handshake::{HANDSHAKE_MS, HandshakeError};
 use crate::handshake_limiter::{HandshakePermit, HandshakeRequest, Verdict};
 use crate::identity::replica_name;
-use crate::paths::Discovery;
+use crate::paths::{Discovery, FRAGMENTS_MAX};
 use crate::rate_limited_log;
 use crate::version::Role;
 
@@ -215,8 +215,8 @@ impl Endpoint {
 
     /// What divides the packets of a new link that its path does not carry.
     fn fragmentation(&self, discovery: Discovery) -> Option<Box<Fragmentation>> {
-        // Fragments leave as trains.
-        let has_trains = self.packets_max > 1;
+        // The fragments of a packet leave as one train.
+        let has_trains = self.packets_max >= FRAGMENTS_MAX;
         let rate = self.limits.fragments_from_bytes_per_s;
         Fragmentation::of(discovery, rate.filter(|_| has_trains), self.now)
     }

@@ -119,15 +119,16 @@ fn there_are_none_on_a_long_path_or_without_trains_or_if_they_are_turned_off() {
     let mut long = World::with(2, 13, ethernet, Limits::default());
     long.path.delay = millis(10);
     long.run(2 * SECOND, false);
-    let no_trains = Limits {
-        gso_packets_max: 1,
+    let [no_trains, short_trains] = [1, 16].map(|gso_packets_max| Limits {
+        gso_packets_max,
         ..Limits::default()
-    };
+    });
     let off = Limits {
         fragments_from_bytes_per_s: None,
         ..Limits::default()
     };
-    for mut world in [long, linked(1_472, no_trains), linked(1_472, off)] {
+    let others = [no_trains, short_trains, off].map(|limits| linked(1_472, limits));
+    for mut world in others.into_iter().chain([long]) {
         assert_eq!(stream(&mut world, HEAVY, SECOND), 0);
         expect_nothing_is_missing(world);
     }
