@@ -29,6 +29,9 @@ const REMEMBERED_PACKETS: u64 = 1_024;
 const LOST_PACKETS_MIN: u64 = 8;
 /// The limit of a path is never below this many packets, so that acknowledgements and heartbeats pass while it is drained.
 const PACKETS_MIN: u64 = 10;
+/// Where those would have more bytes than this, two are enough. A path that becomes slow keeps its large packets, and ten of them would
+/// fill its queue.
+const FLOOR_BYTES_MAX: u64 = 90_000;
 /// A connection begins with this many packets and up to twice as many after each round trip, until its path is known.
 const PACKETS_FIRST: u64 = 44;
 
@@ -150,7 +153,7 @@ impl Path {
         if is_full {
             self.flow.note_full(now);
         }
-        let bytes_min = PACKETS_MIN * mtu;
+        let bytes_min = (PACKETS_MIN * mtu).min(FLOOR_BYTES_MAX).max(2 * mtu);
         self.window = match self.flow.needed_bytes() {
             _ if self.flow.is_draining() => bytes_min,
             Some(bytes) => bytes_min.max(bytes as u64),
@@ -266,11 +269,20 @@ mod tests {
         assert!(lose(controller(), false, 100 * u64::from(MTU)));
     }
 
-    /// 10 Mbit/s with a round trip of 10 ms, on which there is always something to send.
     #[test]
     fn a_narrow_path_is_busy_and_its_queue_stays_short() {
+        fill_narrow_path(MTU);
+    }
+
+    #[test]
+    fn that_holds_for_packets_in_fragments_too() {
+        fill_narrow_path(crate::paths::PACKET_BYTES_MAX);
+    }
+
+    /// 10 Mbit/s with a round trip of 10 ms, on which there is always something to send.
+    fn fill_narrow_path(packet_bytes: u16) {
         const SECONDS: u64 = 100;
-        let packet = u64::from(MTU);
+        let packet = u64::from(packet_bytes);
         let start = Time(0);
         let mut path = Path::new(packet);
         let (mut in_flight, mut delivered, mut queue_max) = (VecDeque::new(), 0, 0);
@@ -278,7 +290,7 @@ mod tests {
         while now < Time(SECONDS * SECOND) {
             let allowed = path.window.min(1 << 20);
             while (in_flight.len() as u64 + 1) * packet < allowed {
-                free_at = free_at.max(now).plus(1_162_000);
+                free_at = free_at.max(now).plus(800 * packet);
                 in_flight.push_back((now, free_at.plus(10 * MILLISECOND)));
             }
             let (sent, arrived) = in_flight.pop_front().unwrap();
