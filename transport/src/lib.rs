@@ -109,6 +109,8 @@ pub use socket::buffer_caution;
 pub use terms::Terms;
 #[doc(hidden)]
 pub use tls::tls_over_tcp;
+#[doc(hidden)]
+pub use version::Role;
 pub use version::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN};
 
 /// The default upper limit for discovering the UDP payload size: an Ethernet jumbo frame of 9,000 bytes without

@@ -38,13 +38,14 @@ pub fn client_config(
     Ok(Arc::new(config))
 }
 
-/// The same TLS over TCP, which only comparisons use: for initiating connections and for accepting them.
+/// The same TLS over TCP, which only comparisons use: for initiating connections in this role, and for accepting them.
 #[doc(hidden)]
 pub fn tls_over_tcp(
     identity: &Identity,
+    role: Role,
 ) -> Result<(rustls::ClientConfig, rustls::ServerConfig), rustls::Error> {
     let newest = Version::NEWEST;
-    let dialling = dialling(identity, (Role::Peer, newest))?;
+    let dialling = dialling(identity, (role, newest))?;
     Ok((dialling, accepting(identity, newest)?))
 }
 

@@ -50,7 +50,9 @@ const _: () = assert!(
 /// The two kinds of connections, which differ in their settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
+    /// Between two replicas.
     Peer,
+    /// From a client to a replica.
     Client,
 }
 

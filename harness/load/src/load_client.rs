@@ -14,7 +14,7 @@ use synod_process::random::random_u64;
 use synod_records::load_file::{ClusterTarget, Load, LoadFile, Target};
 use synod_records::system::Transport;
 use synod_transport::client::{Arrived, OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};
-use synod_transport::{Client, ClientCounters};
+use synod_transport::{Client, ClientCounters, Role};
 
 use crate::redis::RedisClient;
 use crate::security::Security;
@@ -59,7 +59,7 @@ impl LoadClient {
         let identity = target.certificates.load()?;
         let security = match target.transport {
             Some(Transport::Tcp) => Some(Security::Plaintext),
-            Some(Transport::Tls) => Some(Security::tls(&identity)?),
+            Some(Transport::Tls) => Some(Security::tls(&identity, Role::Client)?),
             Some(Transport::Quic | Transport::Own) | None => None,
         };
         let mix = file.mix.unwrap_or_default();

@@ -6,7 +6,7 @@ use anyhow::Context;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
 use synod_engine::ids::{ClusterId, ReplicaId};
-use synod_transport::{Identity, replica_name, tls_over_tcp};
+use synod_transport::{Identity, Role, replica_name, tls_over_tcp};
 
 #[derive(Clone)]
 pub enum Security {
@@ -18,9 +18,9 @@ pub enum Security {
 }
 
 impl Security {
-    /// With the certificates and algorithms of Synod's own connections.
-    pub fn tls(identity: &Identity) -> anyhow::Result<Security> {
-        let (dialling, accepting) = tls_over_tcp(identity).context("no TLS")?;
+    /// With the certificates and algorithms of Synod's own connections in this role.
+    pub fn tls(identity: &Identity, role: Role) -> anyhow::Result<Security> {
+        let (dialling, accepting) = tls_over_tcp(identity, role).context("no TLS")?;
         Ok(Security::Tls {
             dialling: Arc::new(dialling),
             accepting: Arc::new(accepting),

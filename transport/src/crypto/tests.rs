@@ -145,7 +145,9 @@ fn identity(cipher: Cipher) -> Identity {
 fn agreed(caller: Arc<ClientConfig>, called: Cipher) -> CipherSuite {
     let name = replica_name(ClusterId(7), ReplicaId(1)).try_into().unwrap();
     let caller = ClientConnection::new(caller, name);
-    let called = ServerConnection::new(Arc::new(tls_over_tcp(&identity(called)).unwrap().1));
+    let called = ServerConnection::new(Arc::new(
+        tls_over_tcp(&identity(called), Role::Peer).unwrap().1,
+    ));
     let (mut caller, mut called) = (caller.unwrap().into(), called.unwrap().into());
     for _ in 0..2 {
         carry(&mut caller, &mut called);
@@ -189,6 +191,8 @@ fn a_client_keeps_the_variant_that_is_faster_for_short_packets() {
         Cipher::Aegis => AEGIS_128L_NUMBER.into(),
         Cipher::AesGcm => CipherSuite::TLS13_AES_128_GCM_SHA256,
     };
-    let suite = agreed(calling(Role::Client, Cipher::Aegis), Cipher::Aegis);
-    assert_eq!(suite, expected);
+    let (over_tcp, _) = tls_over_tcp(&identity(Cipher::Aegis), Role::Client).unwrap();
+    for client in [calling(Role::Client, Cipher::Aegis), Arc::new(over_tcp)] {
+        assert_eq!(agreed(client, Cipher::Aegis), expected);
+    }
 }

@@ -17,7 +17,7 @@ use synod_node::{ReplicaConfig, listener, member};
 use synod_process::failure::{self, usage};
 use synod_process::{command_line, log, memory_settings};
 use synod_storage::Replayed;
-use synod_transport::{Inbox, Limits};
+use synod_transport::{Inbox, Limits, Role};
 
 use crate::network::PeerNetwork;
 use crate::protocol::{Protocol, Setting};
@@ -223,7 +223,7 @@ fn listen(
             return Ok((PeerNetwork::Quic(network), inbox));
         }
         TransportChoice::Tcp => Security::Plaintext,
-        TransportChoice::Tls => Security::tls(&config.identity()?)?,
+        TransportChoice::Tls => Security::tls(&config.identity()?, Role::Peer)?,
     };
     // What is left for QUIC are questions about the status.
     let mut clients = config.clone();

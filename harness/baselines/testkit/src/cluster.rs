@@ -12,7 +12,7 @@ use synod_engine::wire::client::{ReadMode, ReplicaStatus};
 use synod_load::security::Security;
 use synod_load::stream_client::{StreamClient, StreamClientConfig};
 use synod_transport::client::Arrived;
-use synod_transport::{AuthorityKey, Client, ClientConfig, Identity, make_certificates};
+use synod_transport::{AuthorityKey, Client, ClientConfig, Identity, Role, make_certificates};
 use tokio::task::LocalSet;
 
 const CLUSTER: ClusterId = ClusterId(0x5e7);
@@ -100,7 +100,7 @@ impl Cluster {
     pub fn security(&self) -> Option<Security> {
         match self.flags.last().map(String::as_str) {
             Some("tcp") => Some(Security::Plaintext),
-            Some("tls") => Some(Security::tls(&self.identity()).expect("TLS")),
+            Some("tls") => Some(Security::tls(&self.identity(), Role::Client).expect("TLS")),
             _ => None,
         }
     }

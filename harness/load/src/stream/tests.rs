@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::ids::{ClusterId, ReplicaId};
-use synod_transport::{AuthorityKey, Identity, make_certificates};
+use synod_transport::{AuthorityKey, Identity, Role, make_certificates};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{Frames, Stream, cut, open};
@@ -44,7 +44,7 @@ fn security() -> Security {
         &file("replica-1.pem"),
         &file("replica-1.key"),
     );
-    Security::tls(&identity.expect("an identity")).expect("TLS")
+    Security::tls(&identity.expect("an identity"), Role::Peer).expect("TLS")
 }
 
 async fn pair(security: &Security) -> ((Arc<Stream>, Frames), (Arc<Stream>, Frames)) {
