@@ -28,3 +28,16 @@ fn the_second_start_is_marked_and_a_marked_one_is_the_last() {
     assert_eq!(variables_of_replica(&[]), [true, true]);
     assert_eq!(variables_of_replica(&[KEEP]), [true, false]);
 }
+
+/// That is how a program gets another C library than its machine has.
+#[test]
+#[cfg(target_env = "gnu")]
+fn it_can_be_started_through_the_dynamic_loader() {
+    let maps = std::fs::read_to_string("/proc/self/maps").expect("the kernel tells");
+    let loader = maps.split_whitespace().find(|word| word.contains("/ld-"));
+    let mut command = Command::new(loader.expect("this test was loaded too"));
+    command.env_clear();
+    command.args([env!("CARGO_BIN_EXE_synod"), "--version"]);
+    let output = command.output().expect("it starts");
+    assert!(output.stdout.starts_with(b"synod"), "{output:?}");
+}

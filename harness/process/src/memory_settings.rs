@@ -7,11 +7,12 @@
 //! **Free memory.** Once a second, mimalloc would return to the kernel whatever is free at that moment. Under load that is the memory of
 //! the next values, and each of its pages then costs a fault.
 
-use std::ffi::OsStr;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::ffi::{CString, OsString};
 use std::fs::File;
-use std::io::Read;
-use std::os::unix::process::CommandExt;
-use std::process::Command;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStringExt;
 
 use crate::proc_fs::value;
 
@@ -39,18 +40,26 @@ pub fn apply() {
     if missing.is_empty() {
         return;
     }
-    let Ok(program) = std::env::current_exe() else {
-        return;
-    };
-    let mut arguments = std::env::args_os();
-    let name = arguments.next();
     // If it returns, it has failed, and everything works as before.
-    let _ = Command::new(&program)
-        .arg0(name.as_deref().unwrap_or(OsStr::new("synod")))
-        .args(arguments)
-        .envs(missing)
-        .envs([KEEP])
-        .exec();
+    let _ = start_again(missing);
+}
+
+/// `Command::exec` is of no use here: if it fails, it leaves SIGPIPE fatal.
+fn start_again(settings: Vec<(&str, String)>) -> io::Result<Infallible> {
+    let program = CString::new(std::env::current_exe()?.into_os_string().into_vec())?;
+    // If the program was started through the dynamic loader, that is its executable, and only the kernel knows its arguments.
+    let line = std::fs::read("/proc/self/cmdline")?;
+    let arguments = line.strip_suffix(&[0]).ok_or(io::ErrorKind::InvalidData)?;
+    let arguments = arguments.split(|byte| *byte == 0).map(CString::new);
+    let arguments: Vec<CString> = arguments.collect::<Result<_, _>>()?;
+    let mut variables: BTreeMap<OsString, OsString> = std::env::vars_os().collect();
+    let settings = settings.into_iter().chain([(KEEP.0, KEEP.1.to_owned())]);
+    variables.extend(settings.map(|(name, value)| (name.into(), value.into())));
+    let joined =
+        |(name, value): (OsString, OsString)| [name.into_vec(), value.into_vec()].join(&b'=');
+    let variables = variables.into_iter().map(joined).map(CString::new);
+    let variables: Vec<CString> = variables.collect::<Result<_, _>>()?;
+    Ok(nix::unistd::execve(&program, &arguments, &variables)?)
 }
 
 /// What the kernel says about the first CPU. It may say as much about hundreds of others.
