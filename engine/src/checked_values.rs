@@ -42,6 +42,11 @@ impl CheckedValues {
         place.inspect(|place| self.forget(place + 1)).is_some()
     }
 
+    /// The length of all that are remembered.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     fn forget(&mut self, count: usize) {
         let forgotten = self.values.drain(..count);
         self.bytes -= forgotten.map(|value| value.len()).sum::<usize>();

@@ -65,6 +65,11 @@ impl<M: StateMachine> State<M> {
         }
     }
 
+    /// The length of the values that were checked early and have not been applied.
+    pub(crate) fn checked_bytes(&self) -> usize {
+        self.checked.bytes()
+    }
+
     /// Applies the next slot and passes the outcome of each entry to `done`. A malformed value has no effect.
     pub fn apply(&mut self, slot: Slot, value: Value, mut done: impl FnMut(&Entry, ApplyOutcome)) {
         assert_eq!(slot, self.applied.next(), "slots are applied in order");

@@ -127,6 +127,10 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         report(metrics::QUERIES_DEFERRED, self.queries.counters.deferred);
         report(metrics::QUERIES_STALE, self.queries.counters.stale);
         report(metrics::VALUES_MALFORMED, self.state.values_malformed);
+        report(
+            metrics::VALUES_CHECKED_BYTES,
+            self.state.checked_bytes() as u64,
+        );
         report(metrics::REPLIES_DROPPED, self.state.scratch.replies_dropped);
         report(metrics::SESSIONS_EMPTIED, sessions.sessions_emptied);
         report(metrics::TURNS, self.counters.turns);

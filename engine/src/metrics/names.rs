@@ -208,6 +208,8 @@ crate::define_metrics! {
     UNKNOWN_SKIPPED: Counter, Commands;
     /// Chosen values that were no batch of commands and counted as empty.
     VALUES_MALFORMED: Counter, Slots;
+    /// Long values that were checked when they arrived, and have not been applied yet.
+    VALUES_CHECKED_BYTES: Gauge, Bytes;
     /// Replies sent empty because their frame or slot had no room for them.
     REPLIES_DROPPED: Counter, Replies;
     /// Comparisons in which a peer had the same state.

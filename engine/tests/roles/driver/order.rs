@@ -4,7 +4,7 @@ use synod_engine::sessions::Sessions;
 use synod_engine::state::State;
 
 use super::*;
-use crate::one::{One, accepted, promise};
+use crate::one::{One, accept, accepted, leading, promise};
 
 /// A thrifty leader of three. Its disk has finished slot 2 while it slept, and then both followers have answered, replica 2 first.
 fn thrifty() -> (Fixture, Ballot) {
@@ -82,4 +82,20 @@ fn a_new_leader_admits_nothing_before_it_has_applied_what_is_chosen() {
     assert_eq!(recipients(&mut fixture, 0, established), [0; 0]);
     assert!(fixture.driver.replica().serves());
     assert_eq!(recipients(&mut fixture, 1, vec![open(1)]), [2]);
+}
+
+#[test]
+fn a_long_value_is_checked_on_arrival_and_a_malformed_one_still_does_nothing() {
+    let mut fixture = Fixture::with_two_slots();
+    let (leader, long) = (crate::ballot(1, 3), Value::from(no_command().repeat(1_000)));
+    let values = [(3, long.slice(1..)), (4, long.clone())];
+    let accepts = values.map(|(slot, value)| arrival(3, &accept(leader, slot, 2, value)));
+    fixture.turn(1, accepts.into());
+    let counts = |fixture: &Fixture| {
+        [metrics::VALUES_CHECKED_BYTES, metrics::VALUES_MALFORMED].map(|it| fixture.count(it))
+    };
+    assert_eq!(counts(&fixture), [long.len() as u64, 0]);
+    fixture.turn(2, vec![arrival(3, &leading(leader, 4))]);
+    assert_eq!(fixture.driver.state().applied(), Slot(4));
+    assert_eq!(counts(&fixture), [0, 1]);
 }
