@@ -139,4 +139,66 @@ pub const BUGS: &[Bug] = &[
             "true",
         )],
     ),
+    Bug::tested(
+        "long values are not checked on arrival",
+        "every one counts as well-formed",
+        (
+            "synod-engine",
+            "a_long_value_is_checked_on_arrival_and_a_malformed_one_still_does_nothing",
+        ),
+        &[edit(
+            "engine/src/checked_values.rs",
+            "|| «batch::check(value).is_err()»",
+            "false",
+        )],
+    ),
+    Bug::tested(
+        "long values are known by their beginning",
+        "a part of a value that was checked counts as checked",
+        (
+            "synod-engine",
+            "only_the_bytes_that_have_passed_the_check_are_known",
+        ),
+        &[edit(
+            "engine/src/checked_values.rs",
+            "«known.as_ptr_range() == value.as_ptr_range()»",
+            "known.as_ptr() == value.as_ptr()",
+        )],
+    ),
+    Bug::tested(
+        "long values are cut for a heavy session",
+        "its short requests count as those of a modest one",
+        (
+            "synod-engine",
+            "the_short_requests_of_a_heavy_session_do_not_get_long_ones_cut",
+        ),
+        &[edit(
+            "engine/src/turns.rs",
+            "«!self.greedy.contains_key(&session)»",
+            "true",
+        )],
+    ),
+    Bug::tested(
+        "long values get the checksum of their last step",
+        "the log does not continue it over the steps of a copy",
+        (
+            "synod-storage",
+            "it_is_a_copy_and_a_checksum_wherever_the_bytes_begin_and_end",
+        ),
+        &[edit(
+            "storage/src/checked_copy.rs",
+            "crc32c_append(«crc», &from[at..end])",
+            "0",
+        )],
+    ),
+    Bug::tested(
+        "long values fill the queue of a slow path",
+        "its least window is ten packets, however large they are",
+        ("synod-transport", "that_holds_for_packets_in_fragments_too"),
+        &[edit(
+            "transport/src/congestion.rs",
+            ".min(«FLOOR_BYTES_MAX»)",
+            "u64::MAX",
+        )],
+    ),
 ];
