@@ -24,6 +24,7 @@ import sys
 sys.dont_write_bytecode = True
 from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
+from disk import disk
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from reference import reference
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, summary, tail, throughput
@@ -259,6 +260,7 @@ ROWS = [
     ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 2, loopback(16384, 1.25, 0.5)),
     ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
     ("bound", "loopback, a protocol that costs nothing", 10, bound),
+    ("disk", "the disk by itself, with the bytes of three replicas", 8, disk),
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("polling", "loopback, replicas that poll under load", 7, polling),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),

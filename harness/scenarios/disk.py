@@ -1,0 +1,80 @@
+"""The row of targets.py that tells what the one disk of a machine allows: docs/decisions/58-the-disk-is-the-limit.md."""
+
+import concurrent.futures
+import contextlib
+import functools
+import itertools
+import mmap
+import os
+import pathlib
+import tempfile
+import time
+
+from runs import SYNOD, TCP, median, summary, throughput
+
+PAGE = 4096
+# Of one replica. Like the files of a log, it is written to the end before any block is used again.
+FILE_BYTES = 384 << 20
+WRITE_BYTES_MAX = 1 << 20
+# What the log adds to a command.
+LENGTH_BYTES = 4
+REPLICAS = 3
+SECONDS = 1.5
+# Commands in flight, their size, and the network.
+LOADS = [(1024, 128, "ethernet"), (1024, 1024, "ethernet"), (1024, 128, None), (16384, 128, None)]
+# Each replica divides the commands in flight into so many writes at a time. The best number counts.
+DEPTHS = (1, 2, 4)
+
+
+def random_block(size):
+    block = mmap.mmap(-1, size)
+    block.write(os.urandom(size))
+    return block
+
+
+@contextlib.contextmanager
+def prepared_files(runs):
+    """Open files that have all their blocks, and sync each write."""
+    with tempfile.TemporaryDirectory(dir=runs.arguments.data or runs.arguments.out) as folder, contextlib.ExitStack() as closing:
+        files, block = [], random_block(WRITE_BYTES_MAX)
+        for nth in range(REPLICAS):
+            files.append(os.open(pathlib.Path(folder) / str(nth), os.O_CREAT | os.O_WRONLY | os.O_DIRECT | os.O_DSYNC))
+            closing.callback(os.close, files[-1])
+            for offset in range(0, FILE_BYTES, len(block)):
+                os.pwrite(files[-1], block, offset)
+        yield files
+
+
+def alone(files, outstanding, payload, depth):
+    """No network and no protocol: the next write begins when the last one has been synced. Padding counts as commands."""
+    command_bytes = LENGTH_BYTES + payload
+    size = min(WRITE_BYTES_MAX, -(-outstanding * command_bytes // depth // PAGE) * PAGE)
+    block, offsets = random_block(size), range(0, FILE_BYTES - size, size)
+    began = time.monotonic()
+
+    def write(file, turn):
+        places, written = itertools.cycle(offsets[turn::depth]), 0
+        while time.monotonic() < began + SECONDS:
+            written += os.pwrite(file, block, next(places))
+        return written
+
+    with concurrent.futures.ThreadPoolExecutor(len(files) * depth) as pool:
+        writers = [pool.submit(write, file, turn) for file in files for turn in range(depth)]
+    bytes_per_s = sum(writer.result() for writer in writers) / (time.monotonic() - began)
+    return {"bytes_per_s": bytes_per_s, "throughput_per_s": bytes_per_s / len(files) / command_bytes}
+
+
+def disk(runs):
+    figures = {}
+    with prepared_files(runs) as files:
+        for outstanding, payload, network in LOADS:
+            load = ["--outstanding", outstanding, "--payload", payload, *(["--network", network] if network else [])]
+            ways = [functools.partial(runs.run, load, subject, seconds=2, warmup=1) for subject in (SYNOD, TCP)]
+            ways += [functools.partial(alone, files, outstanding, payload, depth) for depth in DEPTHS]
+            synod, tcp, *depths = runs.in_turns(ways)
+            best = max(depths, key=lambda results: median(results, throughput))
+            label = f"{outstanding:,} x {payload} B, {network or 'loopback'}"
+            figures[f"{label}: disk, MB/s"] = summary(round(result["bytes_per_s"] / 1e6) for result in best)
+            for name, above, below in (("disk / TCP", best, tcp), ("Synod / disk", synod, best)):
+                figures[f"{label}: {name}"] = summary(throughput(one) / throughput(other) for one, other in zip(above, below))
+    return figures
