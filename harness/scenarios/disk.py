@@ -13,6 +13,7 @@ import time
 from runs import SYNOD, TCP, median, summary, throughput
 
 PAGE = 4096
+HUGE_PAGE = 2 << 20
 # Of one replica. Like the files of a log, it is written to the end before any block is used again.
 FILE_BYTES = 384 << 20
 WRITE_BYTES_MAX = 1 << 20
@@ -27,9 +28,12 @@ DEPTHS = (1, 2, 4)
 
 
 def random_block(size):
-    block = mmap.mmap(-1, size)
-    block.write(os.urandom(size))
-    return block
+    """In one piece of memory if the kernel has one, like a buffer of the log."""
+    memory = mmap.mmap(-1, HUGE_PAGE, flags=mmap.MAP_PRIVATE)
+    with contextlib.suppress(OSError):
+        memory.madvise(mmap.MADV_HUGEPAGE)
+    memory.write(os.urandom(size))
+    return memoryview(memory)[:size]
 
 
 @contextlib.contextmanager
