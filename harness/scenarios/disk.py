@@ -1,4 +1,4 @@
-"""The row of targets.py that tells what the one disk of a machine allows: docs/decisions/58-the-disk-is-the-limit.md."""
+"""The row of targets.py that tells what the one disk of a machine allows: docs/decisions/58-the-disk-by-itself.md."""
 
 import concurrent.futures
 import contextlib
@@ -27,9 +27,13 @@ LOADS = [(1024, 128, "ethernet"), (1024, 1024, "ethernet"), (1024, 128, None), (
 DEPTHS = (1, 2, 4)
 
 
+def rounded_up(size, unit):
+    return -(-size // unit) * unit
+
+
 def random_block(size):
     """In one piece of memory if the kernel has one, like a buffer of the log."""
-    memory = mmap.mmap(-1, HUGE_PAGE, flags=mmap.MAP_PRIVATE)
+    memory = mmap.mmap(-1, rounded_up(size, HUGE_PAGE), flags=mmap.MAP_PRIVATE)
     with contextlib.suppress(OSError):
         memory.madvise(mmap.MADV_HUGEPAGE)
     memory.write(os.urandom(size))
@@ -52,7 +56,7 @@ def prepared_files(runs):
 def alone(files, outstanding, payload, depth):
     """No network and no protocol: the next write begins when the last one has been synced. Padding counts as commands."""
     command_bytes = LENGTH_BYTES + payload
-    size = min(WRITE_BYTES_MAX, -(-outstanding * command_bytes // depth // PAGE) * PAGE)
+    size = min(WRITE_BYTES_MAX, rounded_up(outstanding * command_bytes // depth, PAGE))
     block, offsets = random_block(size), range(0, FILE_BYTES - size, size)
     began = time.monotonic()
 

@@ -1,15 +1,14 @@
 """The rows of targets.py about the tails of an open loop, and what the disk alone does to them."""
 
-import mmap
 import os
 import pathlib
 import statistics
 import tempfile
 import time
 
+from disk import PAGE, random_block
 from runs import at_most, cpu, median, p50, p99, throughput
 
-PAGE = 4096
 FILE_BYTES = 256 << 20
 WRITES_PER_S = 1000
 
@@ -29,8 +28,7 @@ def longest_ms(result):
 def disk_alone(runs, rate, seconds):
     """The control: no cluster, but one synced write each millisecond, with as many bytes as three replicas have of so many commands.
     Times count from when a write was due, as in an open loop."""
-    block = mmap.mmap(-1, max(1, 3 * 128 * rate // WRITES_PER_S // PAGE) * PAGE)
-    block.write(os.urandom(len(block)))
+    block = random_block(max(1, 3 * 128 * rate // WRITES_PER_S // PAGE) * PAGE)
     offsets = range(0, FILE_BYTES, len(block))
     with tempfile.TemporaryDirectory(dir=runs.arguments.data or runs.arguments.out) as folder:
         file = os.open(pathlib.Path(folder) / "alone", os.O_CREAT | os.O_WRONLY | os.O_DIRECT | os.O_DSYNC)

@@ -7,7 +7,7 @@ use memmap2::{Advice, MmapMut};
 /// The alignment that direct IO requires for memory, file offset and length.
 pub const PAGE_BYTES: usize = 4096;
 /// The size of a huge page where small ones have 4 KiB.
-const HUGE_PAGE_BYTES: usize = 2 << 20;
+pub const HUGE_PAGE_BYTES: usize = 2 << 20;
 
 /// A zeroed buffer that starts at a page boundary and never moves.
 pub struct AlignedBuffer {
@@ -38,9 +38,15 @@ impl AlignedBuffer {
         }
     }
 
-    /// A buffer for a ring, in which `index` identifies it. It lies in huge pages if the kernel has any, so that the disk is given
-    /// one piece of memory for a write instead of one for every 4 KiB.
+    /// A buffer for a ring, in which `index` identifies it.
     pub fn numbered(len: usize, index: u16) -> std::io::Result<AlignedBuffer> {
+        let buffer = AlignedBuffer::in_huge_pages(len)?;
+        Ok(AlignedBuffer { index, ..buffer })
+    }
+
+    /// If the kernel has any, the disk is given one piece of memory for a write instead of one for every 4 KiB. What does not
+    /// fill a huge page has small ones.
+    pub fn in_huge_pages(len: usize) -> std::io::Result<AlignedBuffer> {
         let storage = MmapMut::map_anon(len + HUGE_PAGE_BYTES)?;
         let start = to_boundary(&storage, HUGE_PAGE_BYTES);
         // Small pages work as well.
@@ -49,7 +55,7 @@ impl AlignedBuffer {
             storage: Storage::Mapping(storage),
             start,
             len,
-            index,
+            index: 0,
             part: 0..0,
         })
     }

@@ -12,10 +12,10 @@ use rustix::fs::OFlags;
 use synod_process::interrupt;
 use synod_process::progress::{Progress, thousands};
 use synod_records::calibration::{DiskLimits, DiskStep};
+use synod_storage::buffer::{AlignedBuffer, HUGE_PAGE_BYTES, PAGE_BYTES};
 
 /// Each with a file of its own, like the replicas of a run with two writes under way each.
 const WRITERS: u64 = 6;
-const PAGE_BYTES: usize = 4 << 10;
 const LARGE_BYTES: usize = 1 << 20;
 const FILE_BYTES: u64 = 8 << 20;
 const STEP: Duration = Duration::from_millis(1_200);
@@ -107,8 +107,10 @@ fn prepare(path: &Path) -> io::Result<File> {
 
 /// All files together get `rate` writes a second. Returns how long each write took, and all of them.
 fn write(files: &[File], bytes: usize, rate: u64) -> io::Result<(Vec<Duration>, Duration)> {
-    let room = vec![1; bytes + PAGE_BYTES];
-    let block = &room[room.as_ptr().align_offset(PAGE_BYTES)..][..bytes];
+    // Like those of the log. From small pages, a virtual disk may take much less.
+    let mut buffer = AlignedBuffer::in_huge_pages(bytes.next_multiple_of(HUGE_PAGE_BYTES))?;
+    buffer.as_mut_slice().fill(1);
+    let block = &buffer.as_ref()[..bytes];
     let began = Instant::now();
     let writer = |file: &File, turn: u64| {
         let mut times = Vec::new();

@@ -8,8 +8,8 @@ use std::path::Path;
 use anyhow::Context;
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::{IoSlice, ReadWriteFlags, pwritev2};
+use synod_storage::buffer::{AlignedBuffer, HUGE_PAGE_BYTES, PAGE_BYTES};
 
-const PAGE_BYTES: usize = 4096;
 const FILE_BYTES_MIN: usize = 8 << 20;
 
 pub struct Log {
@@ -19,7 +19,7 @@ pub struct Log {
     /// Of each write, and the same in whole pages.
     contents_bytes: usize,
     write_bytes: usize,
-    memory: Vec<u8>,
+    memory: AlignedBuffer,
 }
 
 impl Log {
@@ -27,6 +27,7 @@ impl Log {
     pub fn create(folder: &Path, bytes: usize) -> anyhow::Result<Log> {
         let write_bytes = bytes.next_multiple_of(PAGE_BYTES);
         let file_bytes = FILE_BYTES_MIN.next_multiple_of(write_bytes);
+        let memory_bytes = (write_bytes + PAGE_BYTES).next_multiple_of(HUGE_PAGE_BYTES);
         let prepare = || {
             let file = tempfile::tempfile_in(folder)?;
             file.write_all_at(&vec![0; file_bytes], 0)?;
@@ -42,18 +43,17 @@ impl Log {
             position: 0,
             contents_bytes: bytes,
             write_bytes,
-            memory: vec![0; write_bytes + 2 * PAGE_BYTES],
+            memory: AlignedBuffer::in_huge_pages(memory_bytes)?,
         })
     }
 
     /// What the next write takes, and at least a page more.
     pub fn buffer(&mut self) -> &mut [u8] {
-        let start = self.start();
-        &mut self.memory[start..]
+        self.memory.as_mut_slice()
     }
 
     pub fn write(&mut self) -> anyhow::Result<()> {
-        let pages = &self.memory[self.start()..][..self.write_bytes];
+        let pages = &self.memory.as_ref()[..self.write_bytes];
         // Nothing reads this log, so only the cost of the checksum matters.
         black_box(crc32c::crc32c(&pages[..self.contents_bytes]));
         let pages = [IoSlice::new(pages)];
@@ -69,9 +69,5 @@ impl Log {
         );
         self.position = (self.position + written) % self.file_bytes;
         Ok(())
-    }
-
-    fn start(&self) -> usize {
-        self.memory.as_ptr().align_offset(PAGE_BYTES)
     }
 }
