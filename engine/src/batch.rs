@@ -25,6 +25,8 @@ pub struct Batcher {
     closed: VecDeque<Bytes>,
     open: BytesMut,
     turns: Turns,
+    /// How many batches have to leave before the round of the turns ends.
+    round_batches: usize,
     bytes: usize,
     /// About the size of the longest of the last batches. The next one starts with half as much room again, so that it is not
     /// moved as it grows: long and short ones often take turns.
@@ -40,6 +42,7 @@ impl Batcher {
             closed: VecDeque::new(),
             open: BytesMut::new(),
             turns: Turns::default(),
+            round_batches: 0,
             bytes: 0,
             recent_bytes: 0,
         }
@@ -75,8 +78,8 @@ impl Batcher {
             return true;
         }
         self.bytes += length;
-        // Who waits for a turn gets one in every batch.
-        let reserved = self.turns.next_bytes().unwrap_or(0).min(self.aim_bytes / 2);
+        // Those who wait for their turns get up to half of every batch.
+        let reserved = self.turns.waiting_bytes().min(self.aim_bytes / 2);
         if !self.open.is_empty() && self.open.len() + length > self.aim_bytes - reserved {
             self.close();
         }
@@ -110,7 +113,6 @@ impl Batcher {
             let next = self.turns.next().expect("it has a length");
             self.append(&next);
         }
-        self.turns.end_batch();
         self.closed.push_back(self.open.split().freeze());
     }
 
@@ -126,7 +128,32 @@ impl Batcher {
         self.bytes -= value.len();
         let faded = self.recent_bytes - self.recent_bytes / 16;
         self.recent_bytes = value.len().max(faded);
+        self.turns.end_batch();
+        // Batches may have become longer since the round began.
+        self.round_batches = self
+            .round_batches
+            .saturating_sub(1)
+            .min(self.full_batches());
+        if self.round_batches == 0 {
+            self.end_round();
+        }
         Some(value)
+    }
+
+    fn end_round(&mut self) {
+        self.turns.end_round();
+        self.round_batches = self.full_batches();
+        // Once there is nobody to wait for, waiting requests join the line. Otherwise newer ones would keep overtaking them.
+        if self.round_batches > 0 && !self.turns.expects_modest() {
+            while self.turns.waiting_bytes() > 0 {
+                self.close();
+            }
+        }
+    }
+
+    /// How many batches all that is waiting would fill.
+    fn full_batches(&self) -> usize {
+        self.bytes / self.aim_bytes.max(1)
     }
 
     /// Discards everything that was not proposed.

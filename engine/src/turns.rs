@@ -4,6 +4,9 @@
 //! A slot takes as long as its commands need, and everybody in it waits for all of them. So as long as there are sessions
 //! with little to say, one with much more gives a part of it to each slot. Where everybody has much, or nobody else is
 //! there, nothing waits: slots are as large as they can be, which is what makes them cheap.
+//!
+//! Sessions are judged by what they add in a round. That is one batch, or as many as all that was waiting at its start would
+//! fill. On a narrow link, batches are so short that even a heavy session has little in each.
 
 use std::collections::VecDeque;
 
@@ -13,7 +16,7 @@ use crate::entry::Entry;
 use crate::ids::{IdMap, SessionId};
 use crate::wire::client::{LENGTH_BYTES, REQUEST_HEADER_BYTES, Request, runs};
 
-/// What a session may add to a batch before it counts as greedy, and about the size of the pieces into which the rest is
+/// What a session may add in a round before it counts as greedy, and about the size of the pieces into which the rest is
 /// divided.
 pub const SESSION_TURN_BYTES: usize = 16 << 10;
 /// A single modest session is expected to come back within this many batches. Many are waited for longer, because hundreds that
@@ -21,23 +24,24 @@ pub const SESSION_TURN_BYTES: usize = 16 << 10;
 const BATCHES_REMEMBERED: usize = 8;
 /// Each batch forgets this fraction of the modest sessions that are expected.
 const FADING: usize = 16;
-/// A session is not modest for this many batches after it was greedy, however little it has in them. Otherwise the short requests
+/// A session is not modest for this many rounds after it was greedy, however little it has in them. Otherwise the short requests
 /// of heavy clients would get each other's long ones cut, whose replies come in pieces and lead to further short requests.
-const BATCHES_GREEDY: u8 = 32;
+const ROUNDS_GREEDY: u8 = 32;
 
-/// What each session has in the open batch, and what greedy ones have beyond that.
+/// What each session has added in this round, and what greedy ones have beyond that.
 #[derive(Clone, Debug, Default)]
 pub struct Turns {
     shares: IdMap<SessionId, usize>,
-    /// The sessions that were greedy lately, and for how many more batches that counts.
+    /// The sessions that were greedy lately, and for how many more rounds that counts.
     greedy: IdMap<SessionId, u8>,
-    /// The number of sessions in the open batch that are not among those.
+    /// The number of sessions in this round that are not among those.
     modest: usize,
-    /// The most that a recent batch had, times [`BATCHES_REMEMBERED`].
+    /// The most that a recent round had, times [`BATCHES_REMEMBERED`].
     remembered: usize,
     /// Whose turn is next.
     order: VecDeque<SessionId>,
     waiting: IdMap<SessionId, VecDeque<Entry>>,
+    waiting_bytes: usize,
 }
 
 impl Turns {
@@ -58,10 +62,12 @@ impl Turns {
             // The end of a session comes after its commands.
             other => queue.push_back(other.clone()),
         }
-        Some(queue.range(before..).map(Entry::encoded_bytes).sum())
+        let bytes = queue.range(before..).map(Entry::encoded_bytes).sum();
+        self.waiting_bytes += bytes;
+        Some(bytes)
     }
 
-    /// Whether a session has had its turn in this batch while others want theirs.
+    /// Whether a session has had its turn in this round while others want theirs.
     fn is_greedy(&mut self, session: SessionId, bytes: usize) -> bool {
         let share = self.shares.entry(session).or_default();
         let before = *share;
@@ -70,12 +76,22 @@ impl Turns {
             self.modest += usize::from(before == 0 && !self.greedy.contains_key(&session));
             return false;
         }
-        let was_greedy = self.greedy.insert(session, BATCHES_GREEDY).is_some();
+        let was_greedy = self.greedy.insert(session, ROUNDS_GREEDY).is_some();
         self.modest -= usize::from(before > 0 && !was_greedy);
+        self.expects_modest()
+    }
+
+    /// Whether there is anybody for whose sake others should wait.
+    pub fn expects_modest(&self) -> bool {
         self.modest > 0 || self.remembered > 0
     }
 
-    /// The size of the next piece, if any is waiting. Each batch leaves room for it.
+    /// The size of all that is waiting.
+    pub fn waiting_bytes(&self) -> usize {
+        self.waiting_bytes
+    }
+
+    /// The size of the next piece, if any is waiting.
     pub fn next_bytes(&self) -> Option<usize> {
         let next = self.order.front()?;
         self.waiting[next].front().map(Entry::encoded_bytes)
@@ -97,23 +113,28 @@ impl Turns {
         let session = self.order.pop_front()?;
         let queue = self.waiting.get_mut(&session);
         let queue = queue.expect("who is in the order has something waiting");
-        let next = queue.pop_front();
+        let next = queue.pop_front().expect("no queue is empty");
+        self.waiting_bytes -= next.encoded_bytes();
         match queue.is_empty() {
             true => drop(self.waiting.remove(&session)),
             false => self.order.push_back(session),
         }
-        next
+        Some(next)
     }
 
-    /// The open batch is complete.
+    /// A batch has left.
     pub fn end_batch(&mut self) {
-        let faded = self.remembered - self.remembered.div_ceil(FADING);
-        self.remembered = faded.max(self.modest * BATCHES_REMEMBERED);
+        self.remembered -= self.remembered.div_ceil(FADING);
+    }
+
+    /// That batch was the last of its round.
+    pub fn end_round(&mut self) {
+        self.remembered = self.remembered.max(self.modest * BATCHES_REMEMBERED);
         self.modest = 0;
         self.shares.clear();
-        self.greedy.retain(|session, batches| {
-            *batches -= u8::from(!self.waiting.contains_key(session));
-            *batches > 0
+        self.greedy.retain(|session, rounds| {
+            *rounds -= u8::from(!self.waiting.contains_key(session));
+            *rounds > 0
         });
     }
 }

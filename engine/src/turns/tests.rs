@@ -5,6 +5,7 @@ use bytes::{BufMut, BytesMut};
 use super::*;
 use crate::batch::{Batcher, entries};
 use crate::ids::CommandNumber;
+use crate::random::SplitMix64;
 
 const BATCH_BYTES_MAX: usize = 1 << 20;
 const COMMAND_BYTES: usize = 100;
@@ -125,11 +126,11 @@ fn a_session_that_was_greedy_long_ago_is_modest_again() {
     let mut batcher = Batcher::new(BATCH_BYTES_MAX);
     batcher.push(&request(1, 1, 2_000));
     batcher.take();
-    for first in 2_001..=2_000 + u64::from(BATCHES_GREEDY) {
+    for first in 2_001..=2_000 + u64::from(ROUNDS_GREEDY) {
         batcher.push(&request(1, first, 1));
         batcher.take();
     }
-    batcher.push(&request(1, 2_001 + u64::from(BATCHES_GREEDY), 1));
+    batcher.push(&request(1, 2_001 + u64::from(ROUNDS_GREEDY), 1));
     assert!(batcher.push(&request(2, 1, 2_000)), "it has to wait");
 }
 
@@ -187,4 +188,88 @@ fn the_end_of_a_session_does_not_overtake_its_commands() {
         _ => 0,
     };
     assert_eq!(all.iter().map(count).sum::<u32>(), 3_001);
+}
+
+/// Batches that wait in the intake of an overloaded narrow link.
+const INTAKE_BATCHES: usize = 14;
+const MODEST: u64 = 1_000;
+
+/// For how many batches the commands of each session wait on an overloaded narrow link: the 99th percentile. Sessions from 1 on
+/// are heavy, and get in equally often. [`MODEST`] has one command at a time, during the first `modest_batches`.
+fn waits(seed: u64, heavy: u64, modest_batches: usize) -> HashMap<u64, usize> {
+    const AIM_BYTES: usize = 19_000;
+    let mut random = SplitMix64::new(seed);
+    let (mut batcher, mut next) = (Batcher::new(BATCH_BYTES_MAX), HashMap::new());
+    batcher.aim_at(AIM_BYTES);
+    let mut pushed: HashMap<u64, Vec<usize>> = HashMap::new();
+    let mut waits: HashMap<u64, Vec<usize>> = HashMap::new();
+    for batch in 0..1_500 {
+        let mut push = |batcher: &mut Batcher, session, count: u32| {
+            let times = pushed.entry(session).or_default();
+            let first = times.len() as u64 + 1;
+            if session != MODEST || first == *next.get(&MODEST).unwrap_or(&1) {
+                times.resize(times.len() + count as usize, batch);
+                batcher.push(&request(session, first, count));
+            }
+        };
+        if batch < modest_batches {
+            push(&mut batcher, MODEST, 1);
+        }
+        while batcher.bytes() < INTAKE_BATCHES * AIM_BYTES {
+            let longest = if random.below(200) == 0 { 300 } else { 40 };
+            let count = 1 + random.below(longest) as u32;
+            push(&mut batcher, 1 + random.below(heavy), count);
+        }
+        for (session, count) in take(&mut batcher, &mut next).expect("a batch") {
+            let waits = waits.entry(session).or_default();
+            let times = &pushed[&session][waits.len()..][..count as usize];
+            waits.extend(times.iter().map(|pushed| batch - pushed));
+        }
+    }
+    let percentile = |(session, mut waits): (u64, Vec<usize>)| {
+        waits.sort_unstable();
+        (session, waits[waits.len() * 99 / 100])
+    };
+    waits.into_iter().map(percentile).collect()
+}
+
+/// A session that took turns while the others went straight into the batches would soon own the whole intake, and wait as many times
+/// longer as there are sessions.
+#[test]
+fn equal_sessions_wait_equally_long_on_a_narrow_link() {
+    for (seed, heavy) in (0..6).flat_map(|seed| [2, 4, 8, 16, 64].map(|heavy| (seed, heavy))) {
+        // With every second seed, a modest session starts the turns and leaves.
+        let waits = waits(seed, heavy, seed as usize % 2);
+        let longest = waits.values().max();
+        assert!(
+            longest <= Some(&(INTAKE_BATCHES + 4)),
+            "seed {seed}: {waits:?}"
+        );
+    }
+}
+
+#[test]
+fn a_modest_session_overtakes_heavy_ones_on_a_narrow_link() {
+    for seed in 0..6 {
+        let waits = waits(seed, 4, usize::MAX);
+        assert!(
+            waits[&MODEST] <= INTAKE_BATCHES / 2,
+            "seed {seed}: {waits:?}"
+        );
+    }
+}
+
+/// Its requests are not judged while it waits, so nothing renews the memory of it.
+#[test]
+fn a_session_remains_greedy_for_as_long_as_it_waits() {
+    let mut turns = Turns::default();
+    assert_eq!(turns.defer(&request(2, 1, 1)), None);
+    assert!(turns.defer(&request(1, 1, 2_000)).is_some());
+    for _ in 0..2 * ROUNDS_GREEDY {
+        turns.end_batch();
+        turns.end_round();
+    }
+    while turns.next().is_some() {}
+    assert_eq!(turns.defer(&request(1, 2_001, 1)), None);
+    assert!(!turns.expects_modest());
 }
