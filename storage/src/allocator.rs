@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use synod_engine::ids::{ClusterId, ReplicaId};
 
-use crate::buffer::AlignedBuffer;
+use crate::buffer::{AlignedBuffer, HUGE_PAGE_BYTES};
 use crate::disk::{Disk, OpenMode};
 use crate::format::{PAGE, SegmentHeader, SegmentIdentity, Sequence};
 use crate::retries::{is_full, is_passing};
@@ -384,7 +384,7 @@ impl<D: Disk> SegmentAllocator<D> {
         };
         // Or each attempt would fill a full disk with zeros, again and again, while others wait for it.
         let reserved = self.disk.reserve(&file, self.segment_bytes)?;
-        let zeros = AlignedBuffer::new(ZERO_BYTES);
+        let zeros = zeros()?;
         let written = || self.hints.written.load(Ordering::Relaxed);
         let (first, mut before, mut at) = (written(), written(), 0);
         while at < self.segment_bytes {
@@ -407,6 +407,12 @@ impl<D: Disk> SegmentAllocator<D> {
         // They become durable with the header, before the file is renamed.
         Ok((file, Origin::Filled))
     }
+}
+
+/// At least [`ZERO_BYTES`] of them, in one piece of memory. A virtual disk may cache a file in the pieces in which it was first written,
+/// and small ones then slow down every later write (docs/decisions/59-the-first-write.md).
+fn zeros() -> io::Result<AlignedBuffer> {
+    AlignedBuffer::in_huge_pages(HUGE_PAGE_BYTES)
 }
 
 #[cfg(test)]
@@ -443,6 +449,13 @@ mod tests {
             assert_eq!(header.identity, prepared.identity);
             assert!(file[PAGE..].iter().all(|byte| *byte == 0));
         }
+    }
+
+    #[test]
+    fn zeros_come_from_a_huge_page() {
+        let zeros = zeros().expect("memory");
+        assert!(zeros.as_ref().len() >= ZERO_BYTES);
+        zeros.assert_in_huge_pages();
     }
 
     #[test]

@@ -107,6 +107,26 @@ fn to_boundary(memory: &[u8], alignment: usize) -> usize {
 }
 
 #[cfg(test)]
+impl AlignedBuffer {
+    /// It begins a huge page, fills it, and has asked the kernel for it.
+    pub(crate) fn assert_in_huge_pages(&self) {
+        let address = self.as_ref().as_ptr().addr();
+        assert!(address.is_multiple_of(HUGE_PAGE_BYTES) && self.len >= HUGE_PAGE_BYTES);
+        if !std::path::Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
+            return;
+        }
+        let maps = std::fs::read_to_string("/proc/self/smaps").expect("Linux");
+        let end = format!("-{:x} ", address + self.len);
+        let mut own = maps.lines().skip_while(|line| !line.contains(&end));
+        let flags = own.find(|line| line.starts_with("VmFlags"));
+        assert!(
+            flags.is_some_and(|flags| flags.contains(" hg")),
+            "{flags:?}"
+        );
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
@@ -133,18 +153,6 @@ mod tests {
         let len = HUGE_PAGE_BYTES + PAGE_BYTES;
         let buffer = AlignedBuffer::numbered(len, 3).expect("memory");
         assert_eq!(buffer.as_ref(), vec![0; len]);
-        let address = buffer.as_ref().as_ptr().addr();
-        assert!(address.is_multiple_of(HUGE_PAGE_BYTES));
-        if !std::path::Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
-            return;
-        }
-        let maps = std::fs::read_to_string("/proc/self/smaps").expect("Linux");
-        let end = format!("-{:x} ", address + len);
-        let mut own = maps.lines().skip_while(|line| !line.contains(&end));
-        let flags = own.find(|line| line.starts_with("VmFlags"));
-        assert!(
-            flags.is_some_and(|flags| flags.contains(" hg")),
-            "{flags:?}"
-        );
+        buffer.assert_in_huge_pages();
     }
 }
