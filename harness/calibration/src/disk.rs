@@ -94,22 +94,30 @@ fn is_calm(step: &DiskStep) -> bool {
 
 /// A file like a prepared segment of the log: all its blocks are there, and each write is synced and bypasses the page cache where it can.
 fn prepare(path: &Path) -> io::Result<File> {
-    let file = File::create_new(path)?;
-    file.write_all_at(&vec![1; FILE_BYTES as usize], 0)?;
-    file.sync_all()?;
+    File::create_new(path)?;
     let open = |flags: OFlags| {
         let mut options = OpenOptions::new();
         options.write(true).custom_flags(flags.bits().cast_signed());
         options.open(path)
     };
-    open(OFlags::DSYNC | OFlags::DIRECT).or_else(|_| open(OFlags::DSYNC))
+    let file = open(OFlags::DSYNC | OFlags::DIRECT).or_else(|_| open(OFlags::DSYNC))?;
+    let ones = ones()?;
+    for at in (0..FILE_BYTES).step_by(HUGE_PAGE_BYTES) {
+        file.write_all_at(ones.as_ref(), at)?;
+    }
+    Ok(file)
+}
+
+/// A huge page, like those from which the log writes. From small ones, a virtual disk may take much less, then and later.
+fn ones() -> io::Result<AlignedBuffer> {
+    let mut buffer = AlignedBuffer::in_huge_pages(HUGE_PAGE_BYTES)?;
+    buffer.as_mut_slice().fill(1);
+    Ok(buffer)
 }
 
 /// All files together get `rate` writes a second. Returns how long each write took, and all of them.
 fn write(files: &[File], bytes: usize, rate: u64) -> io::Result<(Vec<Duration>, Duration)> {
-    // Like those of the log. From small pages, a virtual disk may take much less.
-    let mut buffer = AlignedBuffer::in_huge_pages(bytes.next_multiple_of(HUGE_PAGE_BYTES))?;
-    buffer.as_mut_slice().fill(1);
+    let buffer = ones()?;
     let block = &buffer.as_ref()[..bytes];
     let began = Instant::now();
     let writer = |file: &File, turn: u64| {

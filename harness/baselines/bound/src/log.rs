@@ -28,12 +28,15 @@ impl Log {
         let write_bytes = bytes.next_multiple_of(PAGE_BYTES);
         let file_bytes = FILE_BYTES_MIN.next_multiple_of(write_bytes);
         let memory_bytes = (write_bytes + PAGE_BYTES).next_multiple_of(HUGE_PAGE_BYTES);
+        let memory = AlignedBuffer::in_huge_pages(memory_bytes)?;
         let prepare = || {
             let file = tempfile::tempfile_in(folder)?;
-            file.write_all_at(&vec![0; file_bytes], 0)?;
-            file.sync_all()?;
-            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
             fcntl_setfl(&file, OFlags::DIRECT)?;
+            // Like a segment of Synod's log (docs/decisions/59-the-first-write.md).
+            for at in (0..file_bytes).step_by(memory_bytes) {
+                file.write_all_at(memory.as_ref(), at as u64)?;
+            }
+            file.sync_all()?;
             anyhow::Ok(file)
         };
         let unusable = || format!("--data {}: no file for direct writes", folder.display());
@@ -43,7 +46,7 @@ impl Log {
             position: 0,
             contents_bytes: bytes,
             write_bytes,
-            memory: AlignedBuffer::in_huge_pages(memory_bytes)?,
+            memory,
         })
     }
 
