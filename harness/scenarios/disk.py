@@ -1,4 +1,4 @@
-"""The row of targets.py that tells what the one disk of a machine allows: docs/decisions/58-the-disk-by-itself.md."""
+"""The rows of targets.py that tell what the one disk of a machine allows: docs/decisions/58-the-disk-by-itself.md."""
 
 import concurrent.futures
 import contextlib
@@ -31,20 +31,20 @@ def rounded_up(size, unit):
     return -(-size // unit) * unit
 
 
-def random_block(size):
-    """In one piece of memory if the kernel has one, like a buffer of the log."""
+def random_block(size, pages=mmap.MADV_HUGEPAGE):
+    """By default in one piece of memory if the kernel has one, like a buffer of the log."""
     memory = mmap.mmap(-1, rounded_up(size, HUGE_PAGE), flags=mmap.MAP_PRIVATE)
     with contextlib.suppress(OSError):
-        memory.madvise(mmap.MADV_HUGEPAGE)
+        memory.madvise(pages)
     memory.write(os.urandom(size))
     return memoryview(memory)[:size]
 
 
 @contextlib.contextmanager
-def prepared_files(runs):
+def prepared_files(runs, pages=mmap.MADV_HUGEPAGE):
     """Open files that have all their blocks, and sync each write."""
     with tempfile.TemporaryDirectory(dir=runs.arguments.data or runs.arguments.out) as folder, contextlib.ExitStack() as closing:
-        files, block = [], random_block(WRITE_BYTES_MAX)
+        files, block = [], random_block(WRITE_BYTES_MAX, pages)
         for nth in range(REPLICAS):
             files.append(os.open(pathlib.Path(folder) / str(nth), os.O_CREAT | os.O_WRONLY | os.O_DIRECT | os.O_DSYNC))
             closing.callback(os.close, files[-1])
@@ -85,4 +85,15 @@ def disk(runs):
             figures[f"{label}: disk, MB/s"] = summary(round(result["bytes_per_s"] / 1e6) for result in best)
             for name, above, below in (("disk / TCP", best, tcp), ("Synod / disk", synod, best)):
                 figures[f"{label}: {name}"] = summary(throughput(one) / throughput(other) for one, other in zip(above, below))
+    return figures
+
+
+def first_write(runs):
+    """The same writes to files that were first filled from huge pages, and from small ones: docs/decisions/59-the-first-write.md."""
+    figures = {}
+    with prepared_files(runs) as from_huge, prepared_files(runs, mmap.MADV_NOHUGEPAGE) as from_small:
+        for outstanding in (64, 1024, 16384):
+            huge, small = runs.in_turns([functools.partial(alone, files, outstanding, 128, 1) for files in (from_huge, from_small)])
+            ratios = (throughput(one) / throughput(other) for one, other in zip(huge, small))
+            figures[f"{outstanding:,} x 128 B: huge / small"] = summary(ratios)
     return figures

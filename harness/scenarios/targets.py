@@ -24,7 +24,7 @@ import sys
 sys.dont_write_bytecode = True
 from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
-from disk import disk
+from disk import disk, first_write
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from reference import reference
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, summary, tail, throughput
@@ -261,6 +261,7 @@ ROWS = [
     ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
     ("bound", "loopback, a protocol that costs nothing", 10, bound),
     ("disk", "the disk by itself, with the bytes of three replicas", 8, disk),
+    ("first-write", "the disk by itself, by how its files were filled", 1, first_write),
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("polling", "loopback, replicas that poll under load", 7, polling),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),
