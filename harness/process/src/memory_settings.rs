@@ -126,4 +126,17 @@ mod tests {
         assert_eq!(missing(|name| first.get(name).cloned(), cpu), []);
         assert_eq!(missing(|_| Some("0".into()), ""), [], "a choice remains");
     }
+
+    #[test]
+    fn a_start_that_fails_leaves_a_closed_pipe_harmless() {
+        let ignored = || {
+            let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
+            value(&status, "SigIgn").expect("a mask").to_owned()
+        };
+        let before = ignored();
+        // No kernel takes so long a variable.
+        let Err(error) = start_again(vec![(TUNABLES, "x".repeat(16 << 20))]);
+        assert_eq!(error.kind(), io::ErrorKind::ArgumentListTooLong);
+        assert_eq!(ignored(), before);
+    }
 }
