@@ -74,9 +74,10 @@ impl VoterRefusal {
             | VoterRefusal::Behind { .. }
             | VoterRefusal::Disconnected { .. }
             | VoterRefusal::Leads(_) => true,
+            // The process that said so may have ended, and the next one, with an empty disk, may not have been heard yet.
+            VoterRefusal::HasVoted(_) => true,
             VoterRefusal::IsMember(_)
             | VoterRefusal::IsNoMember(_)
-            | VoterRefusal::HasVoted(_)
             | VoterRefusal::Last(_)
             | VoterRefusal::Full
             | VoterRefusal::Quorums { .. } => false,

@@ -114,6 +114,8 @@ fn a_change_that_cannot_be_made_is_refused_with_its_reason() {
     one.receive(4, heartbeat(ballot, HeartbeatRole::Leaderless, 1));
     let add = VoterRequest::Add(FOUR);
     assert_eq!(ask(&one, add), Err(VoterRefusal::HasVoted(FOUR)));
+    // Nothing tells the leader if that process is replaced at once, so whoever has just emptied the disk must not give up.
+    assert!(VoterRefusal::HasVoted(FOUR).passes());
     // The next process may have begun with an empty one, and has to say so.
     one.step(Input::PeerGone(FOUR));
     assert_eq!(ask(&one, add), Err(VoterRefusal::Silent(FOUR)));
