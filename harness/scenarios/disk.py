@@ -90,6 +90,8 @@ def disk(runs):
 
 def first_write(runs):
     """The same writes to files that were first filled from huge pages, and from small ones: docs/decisions/59-the-first-write.md."""
+    # A row takes the description of its machine from a run.
+    runs.run([], seconds=1, warmup=0)
     figures = {}
     with prepared_files(runs) as from_huge, prepared_files(runs, mmap.MADV_NOHUGEPAGE) as from_small:
         for outstanding in (64, 1024, 16384):
