@@ -259,6 +259,22 @@ fn a_modest_session_overtakes_heavy_ones_on_a_narrow_link() {
     }
 }
 
+/// A new leader begins with short batches. If the round lasted for as many long ones, modest sessions would seem greedy.
+#[test]
+fn a_round_ends_sooner_when_batches_become_longer() {
+    let mut batcher = Batcher::new(BATCH_BYTES_MAX);
+    batcher.aim_at(SESSION_TURN_BYTES);
+    batcher.push(&request(2, 1, 1));
+    batcher.push(&request(1, 1, 4_000));
+    batcher.take();
+    batcher.aim_at(BATCH_BYTES_MAX);
+    while batcher.take().is_some() {}
+    for first in [1, 101, 201] {
+        assert!(!batcher.push(&request(3, first, 100)), "{first} waits");
+        batcher.take();
+    }
+}
+
 /// Its requests are not judged while it waits, so nothing renews the memory of it.
 #[test]
 fn a_session_remains_greedy_for_as_long_as_it_waits() {
