@@ -194,6 +194,15 @@ mod tests {
         }
     }
 
+    #[test]
+    fn buffers_lie_in_huge_pages() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = RealDisk::new(directory.path(), false, true);
+        let bytes = crate::config::GROUP_BYTES_MAX;
+        let mut writer = BlockingWriter::new(disk, Signal::new().unwrap(), bytes, 1).unwrap();
+        writer.take_buffer().expect("one").assert_in_huge_pages();
+    }
+
     /// Writes two groups while injecting these faults. Returns both results and the statistics.
     fn written(faults: &[Fault]) -> (MemoryDisk, Vec<bool>, Retries) {
         let disk = MemoryDisk::new();
