@@ -201,10 +201,11 @@ fn check_families(file: &ReplicaFile, peers: &[(ReplicaId, Address)]) -> Result<
     Ok(())
 }
 
-/// The engine counts in nanoseconds, the file in milliseconds.
+/// The engine counts in nanoseconds, the file in milliseconds or microseconds.
 fn of_file(error: ConfigError) -> String {
     match error {
         ConfigError::Limit { name, value, rule } => match name.strip_suffix("_ns") {
+            Some("linger") => format!("linger_us = {}: must be {rule}", value / 1_000),
             Some(name) => format!("{name}_ms = {}: must be {rule}", value / 1_000_000),
             None => error.to_string(),
         },

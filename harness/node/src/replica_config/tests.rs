@@ -109,6 +109,10 @@ fn each_mistake_is_named_with_its_place() {
             "replica.toml:4: listen = \"nowhere\": expected an IP address of this machine and a port",
         ),
         (
+            format!("{GOOD}[timers]\nlinger_us = 30500\n"),
+            "linger_us = 30500: must be at most a heartbeat",
+        ),
+        (
             format!("{GOOD}[timers]\nheartbeat_ms = 200\n"),
             "election_timeout_ms = 300: must be at least three heartbeats",
         ),
