@@ -218,3 +218,43 @@ fn nothing_stays_mounted_whoever_is_killed() {
     kill_process(pid(&disk.child), Signal::KILL).expect("our child");
     wait_until("killed disks go", || !is_mounted(&folder));
 }
+
+/// The replicas still have their files open when a run fails. Those files are the evidence.
+#[test]
+#[ignore = "needs FUSE; see CONTRIBUTING.md"]
+fn a_run_that_ends_early_leaves_the_files_of_its_disks() {
+    let _turn = one_at_a_time();
+    let out = directory();
+    let child = synod()
+        .args([
+            "run",
+            "--seconds",
+            "30",
+            "--outstanding",
+            "8",
+            "--keep-data",
+        ])
+        .args([
+            "--name",
+            "ended",
+            "--fault",
+            "power-cut all at 20s",
+            "--out",
+        ])
+        .arg(out.path())
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the binary starts");
+    let folder = out.path().join("ended");
+    wait_until("the load begins", || folder.join("load.log").exists());
+    kill_process(pid(&child), Signal::TERM).expect("our child");
+    let stderr = child.wait_with_output().expect("our child").stderr;
+    let stderr = String::from_utf8_lossy(&stderr);
+    assert!(!is_mounted(out.path()), "{stderr}");
+    for replica in 1..=3 {
+        let files = std::fs::read_dir(folder.join(format!("data/replica-{replica}")));
+        assert_ne!(files.map_or(0, Iterator::count), 0, "{stderr}");
+    }
+}

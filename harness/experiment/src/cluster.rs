@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use rustix::process::Signal;
@@ -54,6 +54,8 @@ pub use load_process::{LoadProcess, show};
 const READY_MAX: Duration = Duration::from_secs(60);
 /// Replies may be this late while a machine is fully loaded.
 const STATUS_MAX: Duration = Duration::from_secs(5);
+/// How long killed replicas may keep their simulated disks from being unmounted.
+const KILLED_MAX: Duration = Duration::from_secs(5);
 
 /// Members that run and were not stopped, so that they can be asked.
 pub type Up = Rc<RefCell<BTreeSet<ReplicaId>>>;
@@ -80,6 +82,18 @@ pub struct Cluster<'a> {
     pub observer: Observer,
     /// How the log is written, as far as the system tells.
     pub backend: String,
+}
+
+impl Drop for Cluster<'_> {
+    /// Simulated disks go right after this, and leave their files behind only if nobody has any open.
+    fn drop(&mut self) {
+        if self.site.power.is_some() {
+            let deadline = Instant::now() + KILLED_MAX;
+            for running in self.members.values_mut() {
+                running.process.kill_blocking(deadline);
+            }
+        }
+    }
 }
 
 impl<'a> Cluster<'a> {

@@ -6,7 +6,7 @@
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
@@ -19,6 +19,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 /// How long a process may take to end after SIGTERM before it is killed.
 const TERMINATE_MAX: Duration = Duration::from_secs(5);
+const END_POLL: Duration = Duration::from_millis(2);
 
 pub struct Process {
     name: String,
@@ -197,6 +198,15 @@ impl Process {
         match self.child.try_wait() {
             Ok(None) => Ok(()),
             Ok(Some(_)) | Err(_) => Err(self.end().await),
+        }
+    }
+
+    /// SIGKILL, for callers that can't await its end. Blocks until then, or until the deadline.
+    pub fn kill_blocking(&mut self, deadline: Instant) {
+        // It fails only if the process has ended already.
+        let _ = self.child.start_kill();
+        while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < deadline {
+            std::thread::sleep(END_POLL);
         }
     }
 

@@ -81,7 +81,12 @@ pub fn run(config: &Path) -> anyhow::Result<()> {
     let served = match mount_all(&file) {
         Ok(disks) => {
             let served = serve(&file, &disks);
-            disks.into_iter().try_for_each(unmount).and(served)
+            // If one is busy, the others keep their files all the same.
+            let unmounted: Vec<_> = disks.into_iter().map(unmount).collect();
+            unmounted
+                .into_iter()
+                .collect::<anyhow::Result<()>>()
+                .and(served)
         }
         Err(error) => {
             let why = format!("{error:#}");
