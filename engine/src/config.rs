@@ -53,6 +53,8 @@ pub struct Timers {
     /// The minimum interval between slots while others are in flight. With a commit latency of `l`, up to `l / pace`
     /// slots are in flight: the minimum of two on a LAN, the whole window on a WAN.
     pub slot_pace_ns: u64,
+    /// A batch waits at most this long for the rest of a burst of requests; see [`crate::paxos::gathering`].
+    pub gather_ns: u64,
     /// A batch that is not full leaves no sooner than this after the one before it; see [`crate::paxos::linger`].
     pub linger_ns: u64,
     /// While values keep coming, followers that no quorum needs get them only this often; see [`crate::paxos::thrift`]. Zero:
@@ -273,6 +275,7 @@ impl Default for Timers {
             retransmit_ns: 200 * MS,
             disk_stall_ns: 2_000 * MS,
             slot_pace_ns: MS / 4,
+            gather_ns: MS / 4,
             linger_ns: 0,
             // Several slots pass in this time on a local network, and none between regions.
             thrift_ns: 4 * MS,

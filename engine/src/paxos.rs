@@ -9,6 +9,7 @@ pub mod confirmations;
 pub mod download;
 pub mod election;
 pub mod fetches;
+pub mod gathering;
 pub mod handover;
 pub mod held;
 pub mod leader;

@@ -219,6 +219,7 @@ impl Replica {
             Role::Candidate(candidate) => or(Some(candidate.deadline(timers))),
             Role::Leader(leader) => {
                 or(leader.release_time().map(|time| time.deadline));
+                or(leader.gathering.deadline());
                 or(leader.linger.deadline());
                 or(self.persist.stall_at(timers.disk_stall_ns));
                 or(self.leases.others_until());

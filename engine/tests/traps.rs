@@ -189,6 +189,8 @@ fn trap_28_overload_is_refused_at_the_door_and_passes() {
     }
     assert_eq!(lone.replies().len() as u64, next - 1);
     lone.send(request(session, next, BYTES));
+    // After so much, its batch waits a moment for more.
+    lone.turn(Vec::new());
     lone.finish_disk();
     lone.turn(Vec::new());
     assert!(matches!(&lone.replies()[..], [ServerMessage::Replies(_)]));

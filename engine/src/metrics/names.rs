@@ -105,6 +105,8 @@ crate::define_metrics! {
     ACCEPTS_RESENT: Counter, Messages;
     /// Times that this acceptor asked its leader for values that it had dropped or never received.
     GAPS_REPORTED: Counter, Times;
+    /// Times that a batch waited as long as it may for the rest of a burst of requests.
+    GATHER_TIMEOUTS: Counter, Times;
     /// Times that withheld values were sent on their own, because one was overdue or no other one followed.
     THRIFT_TIMEOUTS: Counter, Times;
 

@@ -5,11 +5,13 @@ mod peer;
 
 use std::collections::VecDeque;
 
+use crate::batch::Batcher;
 use crate::config::Config;
 use crate::flow::Flow;
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Heartbeat, Value};
 use crate::paxos::confirmations::Confirmations;
+use crate::paxos::gathering::Gathering;
 use crate::paxos::handover::{Handover, YIELD_AFTER_NS};
 use crate::paxos::held::HeldByAll;
 use crate::paxos::linger::Linger;
@@ -46,6 +48,7 @@ pub struct Leader {
     thrift: Option<Thrift>,
     /// When something was last chosen, or when this leadership began.
     progress_at: Time,
+    pub gathering: Gathering,
     pub linger: Linger,
     pub confirmations: Confirmations,
     pub held: HeldByAll,
@@ -79,6 +82,7 @@ impl Leader {
             flow: Flow::default(),
             thrift: Thrift::new(&config.timers, now),
             progress_at: now,
+            gathering: Gathering::new(&config.timers),
             linger: Linger::default(),
             confirmations: Confirmations::default(),
             held: HeldByAll::default(),
@@ -144,6 +148,20 @@ impl Leader {
         self.change.is_none()
             && self.in_flight_slots() < slots
             && self.flow.has_room(self.in_flight_bytes, bytes_max)
+    }
+
+    /// No batch has a deadline until [`Leader::lets_go`] is asked again. Returns whether one has waited in vain for the rest of a burst.
+    pub fn end_waits(&mut self, now: Time, batcher: &Batcher) -> bool {
+        self.linger.end_wait();
+        let bytes = batcher.bytes();
+        self.gathering.observe(now, bytes, self.in_flight_bytes)
+    }
+
+    /// Whether what is waiting is proposed now if it has room, or waits for more requests.
+    pub fn lets_go(&mut self, now: Time, batcher: &Batcher, config: &Config) -> bool {
+        let (bytes, is_full) = (batcher.bytes(), batcher.is_full());
+        let has_gathered = is_full || self.gathering.lets_go(now, bytes, self.in_flight_bytes);
+        has_gathered && self.linger.lets_go(now, config.timers.linger_ns, is_full)
     }
 
     /// Whether a change of voters is proposed and not chosen yet.
@@ -263,14 +281,16 @@ impl Leader {
             self.flow.delivered(now, front.bytes, latency_ns);
             took_ns = (front.slot > self.barrier).then_some(latency_ns);
         }
-        if let (Some(thrift), Some(took_ns)) = (&mut self.thrift, took_ns) {
+        let took_ns = took_ns?;
+        self.gathering.on_chosen(took_ns);
+        if let Some(thrift) = &mut self.thrift {
             let peers = self.peers.iter().map(|peer| peer.replica);
             let voters = peers.filter(|peer| self.tally.through(*peer) >= commit_index);
             let voters: ReplicaSet = voters.collect();
             let are_some = voters.len() < self.peers.len();
             thrift.on_chosen(now, took_ns, are_some.then_some(voters));
         }
-        took_ns
+        Some(took_ns)
     }
 
     /// When values have to be released that are withheld from some peers, if any are.

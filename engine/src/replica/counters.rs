@@ -28,6 +28,7 @@ pub(super) struct Counters {
     pub(super) no_ops: u64,
     pub(super) accepts_resent: u64,
     pub(super) gaps_reported: u64,
+    pub(super) gather_timeouts: u64,
     pub(super) thrift_timeouts: u64,
     /// Questions whether this leader still leads, without repetitions.
     pub(super) confirmations_asked: u64,
@@ -86,6 +87,7 @@ impl Replica {
         report(metrics::NO_OPS, own.no_ops);
         report(metrics::ACCEPTS_RESENT, own.accepts_resent);
         report(metrics::GAPS_REPORTED, own.gaps_reported);
+        report(metrics::GATHER_TIMEOUTS, own.gather_timeouts);
         report(metrics::THRIFT_TIMEOUTS, own.thrift_timeouts);
         report(metrics::CONFIRMATIONS, own.confirmations_asked);
         report(metrics::READ_INDEXES, own.read_indexes_asked);

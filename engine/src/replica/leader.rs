@@ -223,7 +223,8 @@ impl Replica {
     #[inline(never)]
     pub(super) fn propose_batches(&mut self, now: Time, out: &mut Output) {
         while let Role::Leader(leader) = &mut self.role {
-            leader.linger.end_wait();
+            let is_overdue = leader.end_waits(now, &self.batcher);
+            self.counters.gather_timeouts += u64::from(is_overdue);
             if !self.persist.has_room() {
                 if self.batcher.bytes() > 0 {
                     self.tenure.throttled(now, leader.in_flight_slots() == 0);
@@ -238,8 +239,7 @@ impl Replica {
                 return;
             }
             self.batcher.aim_at(leader.batch_bytes(&self.config));
-            let (linger_ns, is_full) = (self.config.timers.linger_ns, self.batcher.is_full());
-            if self.batcher.bytes() > 0 && !leader.linger.lets_go(now, linger_ns, is_full) {
+            if self.batcher.bytes() > 0 && !leader.lets_go(now, &self.batcher, &self.config) {
                 return;
             }
             let Some(value) = self.batcher.take() else {

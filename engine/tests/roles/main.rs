@@ -20,6 +20,7 @@ mod flow;
 mod follower_reads;
 mod following;
 mod former_lives;
+mod gathering;
 mod held;
 mod leader;
 mod leading;

@@ -36,6 +36,8 @@ impl Links for QuicNetwork {
 }
 
 impl Links for DirectNetwork {
+    const HAS_FINE_TIMER: bool = true;
+
     async fn close(self) {
         DirectNetwork::close(self);
     }

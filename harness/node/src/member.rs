@@ -42,6 +42,9 @@ const WAITS_FOR_DISK: &str = "this replica serves nobody any more, and waits for
 
 /// Links that can be given back in an orderly way.
 pub trait Links: Network {
+    /// Whether their loop can sleep for less than a millisecond, which tokio can't. If not, no batch waits for the rest of a burst.
+    const HAS_FINE_TIMER: bool = false;
+
     /// Tells peers and clients that this replica goes.
     fn close(self) -> impl Future<Output = ()>;
 }
@@ -91,7 +94,7 @@ pub fn open<N: Links, S, M: StateMachine>(
         snapshots,
         wal,
         report,
-    } = read_disk(config, machine)?;
+    } = read_disk(config, machine, N::HAS_FINE_TIMER)?;
     let (network, source) = links()?;
     let scrapes = config.file.metrics.listen;
     let scrapes = scrapes.map(|listen| exposition::start(listen, labels(config)));
@@ -133,7 +136,11 @@ pub fn open<N: Links, S, M: StateMachine>(
 }
 
 /// Restores the newest snapshot that is intact, and replays what the WAL holds above it.
-fn read_disk<M: StateMachine>(config: &ReplicaConfig, machine: M) -> anyhow::Result<Opening<M>> {
+fn read_disk<M: StateMachine>(
+    config: &ReplicaConfig,
+    machine: M,
+    has_fine_timer: bool,
+) -> anyhow::Result<Opening<M>> {
     let started = Instant::now();
     let mut storage = config.storage.clone();
     storage.pending_bytes_max = config.engine.wal_pending_bytes_max();
@@ -144,12 +151,15 @@ fn read_disk<M: StateMachine>(config: &ReplicaConfig, machine: M) -> anyhow::Res
     for note in snapshots.operator_log().take() {
         tracing::warn!("{note}");
     }
-    let engine = Config {
+    let mut engine = Config {
         value_bytes_max,
         block_bytes: synod_storage::format::PAGE as u64,
         life: random_u64()?,
         ..config.engine.clone()
     };
+    if !has_fine_timer {
+        engine.timers.gather_ns = 0;
+    }
     let mut recovery = match restored {
         Some((info, restored)) => {
             tracing::info!(

@@ -54,6 +54,7 @@ impl ChaosPlan {
                 cipher: None,
                 fragments: None,
                 thrift_us: None,
+                gather_us: None,
                 linger_us: None,
             },
             // Each client has one operation at a time.

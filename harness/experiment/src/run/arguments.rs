@@ -121,6 +121,9 @@ pub struct RunArguments {
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
+    /// Propose the first requests of a burst at once, instead of waiting up to 250 microseconds for the rest
+    #[arg(long)]
+    pub no_gathering: bool,
     /// Let replicas poll instead of sleeping while commands keep coming. Each takes up to a whole core, so this lowers latency only
     /// where cores are to spare
     #[arg(long)]
@@ -203,6 +206,7 @@ impl RunArguments {
             ("--cipher", self.cipher.is_some()),
             ("--no-fragments", self.no_fragments),
             ("--no-thrift", self.no_thrift),
+            ("--no-gathering", self.no_gathering),
             ("--busy-poll", self.busy_poll),
             ("--mtu", self.mtu.is_some()),
             ("--segment-mib", self.segment_mib.is_some()),
@@ -235,6 +239,7 @@ impl RunArguments {
                 cipher: self.cipher,
                 fragments: self.no_fragments.then_some(false),
                 thrift_us: self.no_thrift.then_some(0),
+                gather_us: self.no_gathering.then_some(0),
                 linger_us: self.linger,
                 busy_poll: self.busy_poll.then_some(true),
                 ..Tuning::default()

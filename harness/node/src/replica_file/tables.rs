@@ -23,6 +23,8 @@ pub struct TimersTable {
     pub disk_stall_ms: Option<u64>,
     /// One slot may be in flight for each such part of the commit latency.
     pub slot_pace_us: Option<u64>,
+    /// A batch waits at most this long for the rest of a burst of requests; 0 for not at all.
+    pub gather_us: Option<u64>,
     /// A batch that is not full leaves no sooner than this after the one before it; at most a heartbeat.
     pub linger_us: Option<u64>,
     /// While values keep coming, followers that no quorum needs get them only this often; 0 for at once.
@@ -154,6 +156,7 @@ impl TimersTable {
         set(&mut timers.retransmit_ns, nanos(self.retransmit_ms, MS));
         set(&mut timers.disk_stall_ns, nanos(self.disk_stall_ms, MS));
         set(&mut timers.slot_pace_ns, nanos(self.slot_pace_us, 1_000));
+        set(&mut timers.gather_ns, nanos(self.gather_us, 1_000));
         set(&mut timers.linger_ns, nanos(self.linger_us, 1_000));
         set(&mut timers.thrift_ns, nanos(self.thrift_us, 1_000));
         let lease = &mut timers.lease;

@@ -1,0 +1,73 @@
+//! A batch waits a moment for the rest of a burst of requests. See docs/decisions/60-gathering.md.
+//!
+//! Requests come in bursts, because clients are answered together. The first packet of a burst wakes the leader, and would get a slot
+//! of its own, with its syncs and packets. The leader guesses from what it has had lately that more is coming. Since that is only a guess,
+//! the wait is short beside the time that a slot takes anyway.
+
+use crate::config::Timers;
+use crate::flow::LONG_VALUE_BYTES;
+use crate::ids::Time;
+
+/// A batch waits only if at least so many of the expected bytes are missing. So a light load never waits.
+const MISSING_BYTES_MIN: usize = 8 << 10;
+/// A batch waits for at most this part of the time that a slot usually takes.
+const WAIT_PART: u64 = 4;
+/// Each time that a value is chosen, this part of the past is forgotten.
+const FADING: u64 = 64;
+
+/// How much a leader expects, and how long the next batch has waited for it.
+#[derive(Clone, Debug)]
+pub struct Gathering {
+    wait_max_ns: u64,
+    /// How long a batch may wait at present.
+    wait_ns: u64,
+    /// The most that has lately been waiting or in flight. For a closed loop, that is all that it has.
+    expected_bytes: usize,
+    /// Since when the intake has not been empty.
+    began_at: Option<Time>,
+    /// Present while a batch waits for the rest of its burst, and for nothing else.
+    deadline: Option<Time>,
+}
+
+impl Gathering {
+    /// No batch waits for longer than a heartbeat, or commands would seem to be lost.
+    pub fn new(timers: &Timers) -> Gathering {
+        Gathering {
+            wait_max_ns: timers.gather_ns.min(timers.heartbeat_ns),
+            wait_ns: 0,
+            expected_bytes: 0,
+            began_at: None,
+            deadline: None,
+        }
+    }
+
+    /// Notes how many bytes are waiting to be proposed, and returns whether they have waited until their deadline. There is none until
+    /// [`Gathering::lets_go`] is asked again, because a batch that lacks room must not wake the leader.
+    pub fn observe(&mut self, now: Time, bytes: usize, in_flight_bytes: usize) -> bool {
+        self.expected_bytes = self.expected_bytes.max(in_flight_bytes + bytes);
+        self.began_at = (bytes > 0).then(|| self.began_at.unwrap_or(now));
+        self.deadline.take().is_some_and(|deadline| deadline <= now)
+    }
+
+    /// Whether a batch of so many bytes, which has room in the window, is proposed now. Time that it has waited for room counts.
+    pub fn lets_go(&mut self, now: Time, bytes: usize, in_flight_bytes: usize) -> bool {
+        let missing_bytes = self.expected_bytes.saturating_sub(in_flight_bytes + bytes);
+        let is_worth_it = missing_bytes >= MISSING_BYTES_MIN && bytes < LONG_VALUE_BYTES;
+        let until = self.began_at.map(|at| at.plus(self.wait_ns));
+        self.deadline = until.filter(|until| is_worth_it && now < *until);
+        self.deadline.is_none()
+    }
+
+    /// A value was chosen after `took_ns`.
+    pub fn on_chosen(&mut self, took_ns: u64) {
+        self.expected_bytes -= self.expected_bytes / FADING as usize;
+        // The limit applies to each value, so that a single stall of a fast disk changes little.
+        let latest_ns = self.wait_max_ns.min(took_ns / WAIT_PART);
+        self.wait_ns = (self.wait_ns * (FADING - 1) + latest_ns) / FADING;
+    }
+
+    /// When the batch that waits is due.
+    pub fn deadline(&self) -> Option<Time> {
+        self.deadline
+    }
+}

@@ -1,0 +1,148 @@
+//! Batches that wait for the rest of a burst of requests.
+
+use synod_engine::ids::{Ballot, SessionId};
+use synod_engine::metrics;
+use synod_engine::replica::Input;
+use synod_engine::wire::client::Request;
+
+use super::one::{MS, One, accepted, config, request};
+
+const US: u64 = 1_000;
+/// What each of four clients sends at a time.
+const BYTES: usize = 20_000;
+
+/// A leader, and clients that send their requests 10 µs apart.
+struct Load {
+    one: One,
+    own: Ballot,
+    /// How long it takes until a value is chosen.
+    took_ns: u64,
+}
+
+impl Load {
+    /// After many rounds in which four clients have each sent so many bytes.
+    fn steady(bytes: usize, took_ns: u64) -> Load {
+        let mut config = config(3);
+        // The followers send no heartbeats.
+        config.timers.election_timeout_ns = 60_000 * MS;
+        let (one, own) = One::established(config);
+        let mut load = Load { one, own, took_ns };
+        for _ in 0..500 {
+            load.round(&[bytes; 4]);
+        }
+        load
+    }
+
+    /// How many slots are proposed when each of these requests arrives. Then all are chosen.
+    fn round(&mut self, requests: &[usize]) -> Vec<u64> {
+        let clients = (1..).zip(requests);
+        let slots = clients.map(|(client, bytes)| self.send(client, *bytes));
+        let slots = slots.collect();
+        self.finish();
+        slots
+    }
+
+    fn send(&mut self, client: u64, bytes: usize) -> u64 {
+        let before = self.one.count(metrics::PROPOSALS);
+        let request = Request {
+            session: SessionId(client),
+            ..request(bytes)
+        };
+        self.one.now += 10 * US;
+        self.one.step(Input::Entry(request.into()));
+        self.one.count(metrics::PROPOSALS) - before
+    }
+
+    fn finish(&mut self) {
+        while self.one.replica.in_flight_slots() > 0 || self.one.replica.intake_bytes() > 0 {
+            if self.one.replica.in_flight_slots() == 0 {
+                self.one.now += self.wait_ns();
+                self.one.tick();
+            }
+            self.choose();
+        }
+    }
+
+    fn choose(&mut self) {
+        let last = self.one.count(metrics::PROPOSALS);
+        self.one.now += self.took_ns;
+        for follower in [2, 3] {
+            self.one.receive(follower, accepted(self.own, last));
+        }
+    }
+
+    fn wait_ns(&self) -> u64 {
+        self.one.replica.deadline().0 - self.one.now
+    }
+}
+
+#[test]
+fn a_burst_is_one_slot_that_leaves_with_its_last_request() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    assert_eq!(load.round(&[BYTES; 4]), [0, 0, 0, 1]);
+}
+
+#[test]
+fn a_request_waits_in_vain_for_a_quarter_of_the_time_of_a_slot_and_no_longer_than_the_limit() {
+    for (took_us, wait_us) in [(400, 100), (2_000, 250)] {
+        let mut load = Load::steady(BYTES, took_us * US);
+        let timeouts = load.one.count(metrics::GATHER_TIMEOUTS);
+        assert_eq!([1, 2].map(|client| load.send(client, BYTES)), [0, 0]);
+        assert_eq!(load.wait_ns().div_ceil(10 * US) * 10, wait_us - 10);
+        load.one.now += load.wait_ns();
+        load.one.tick();
+        assert_eq!(load.one.replica.intake_bytes(), 0);
+        assert_eq!(load.one.count(metrics::GATHER_TIMEOUTS), timeouts + 1);
+    }
+}
+
+#[test]
+fn one_stall_does_not_make_the_next_requests_wait_much_longer() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    load.took_ns = 20 * MS;
+    load.round(&[BYTES; 4]);
+    assert_eq!(load.send(1, BYTES), 0);
+    assert!(load.wait_ns() < 110 * US, "{}", load.wait_ns());
+}
+
+#[test]
+fn a_light_load_never_waits() {
+    let mut load = Load::steady(1_000, 400 * US);
+    assert_eq!(load.round(&[10]), [1]);
+}
+
+#[test]
+fn a_long_batch_does_not_wait() {
+    let mut load = Load::steady(70_000, 400 * US);
+    assert_eq!(load.round(&[70_000; 4]), [0, 1, 0, 1]);
+}
+
+#[test]
+fn what_is_in_flight_is_not_waited_for() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    assert_eq!(load.send(1, BYTES), 0);
+    load.one.now += load.wait_ns();
+    load.one.tick();
+    assert_eq!([2, 3, 4].map(|client| load.send(client, BYTES)), [0, 0, 1]);
+}
+
+#[test]
+fn clients_that_have_left_are_forgotten() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    let at_once = (0..100).position(|_| load.round(&[BYTES]) == [1]);
+    assert!(at_once.is_some_and(|round| round > 0), "{at_once:?}");
+}
+
+#[test]
+fn a_batch_that_has_waited_for_room_does_not_wait_again() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    for client in [1, 2] {
+        assert_eq!(load.send(client, 10), 0);
+        load.one.now += load.wait_ns();
+        load.one.tick();
+    }
+    assert_eq!(load.send(3, 10), 0);
+    assert!(load.wait_ns() > 250 * US, "it waits for room");
+    load.choose();
+    assert_eq!(load.one.replica.intake_bytes(), 0);
+}
