@@ -53,9 +53,9 @@ def tails(name, results):
     }
 
 
-def steady(runs):
+def steady(runs, flags=()):
     rate = peak(runs) // 2
-    result = runs.run(["--rate", rate], seconds=600)
+    result = runs.run(["--rate", rate, *flags], seconds=600)
     return {
         "commands/s": {"value": rate},
         "p99.9 / p50": at_most(5, spread(result)),
@@ -63,6 +63,11 @@ def steady(runs):
         "pauses by a quota": {"value": result.get("quota_pauses", {}).get("count", 0)},
         **tails("the disk alone, 1 min", [disk_alone(runs, rate, 60)]),
     }
+
+
+def steady_lingering(runs):
+    """With at most a thousand slots a second, the cluster stays below what a shared host allows it. So the tails are more nearly its own."""
+    return steady(runs, ["--linger", 1000])
 
 
 def beginning(runs):

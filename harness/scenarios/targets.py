@@ -27,8 +27,8 @@ from bound import bound
 from disk import disk, first_write
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from reference import reference
-from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, p50, p99, summary, tail, throughput
-from tails import beginning, lingering, peak, steady
+from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, summary, tail, throughput
+from tails import beginning, lingering, peak, steady, steady_lingering
 
 TLS = ("raft-rs", "tls")
 # The key-value store, whose values have 100 bytes.
@@ -226,15 +226,25 @@ def without_quic(runs):
     return figures
 
 
-def thrift(runs):
-    """What it gains to send values at once only to a quorum: each figure is divided by that with --no-thrift."""
+def gain(runs, off, loads):
+    """What something gains under each load: each figure is divided by that with the flag that turns it off."""
     figures = {}
-    loads = {f"{count:,} outstanding": ["--outstanding", count] for count in (1, 64, 1024)}
-    for name, load in {**loads, "5 replicas": ["--replicas", 5], "3-az": ["--network", "3-az", "--rate", 2000]}.items():
-        pairs = [[runs.run([*load, *off], seconds=2, warmup=1) for off in ([], ["--no-thrift"])] for _ in range(runs.arguments.repeat)]
+    for name, load in loads.items():
+        ways = [functools.partial(runs.run, flags, seconds=2, warmup=1) for flags in (load, [*load, off])]
+        pairs = list(zip(*runs.in_turns(ways)))
         for figure in (throughput, p50, p99, cpu):
-            figures[f"{name}: {figure.__name__}"] = summary(figure(on) / figure(off) for on, off in pairs)
+            figures[f"{name}: {figure.__name__}"] = summary(figure(on) / figure(without) for on, without in pairs)
     return figures
+
+
+def thrift(runs):
+    loads = {f"{count:,} outstanding": ["--outstanding", count] for count in (1, 64, 1024)}
+    return gain(runs, "--no-thrift", {**loads, "5 replicas": ["--replicas", 5], "3-az": ["--network", "3-az", "--rate", 2000]})
+
+
+def gathering(runs):
+    loads = {"1,024 outstanding": [], "ethernet": ["--network", "ethernet"], "256 connections": own_connections(256, 256)}
+    return gain(runs, "--no-gathering", {**loads, "400,000/s": ["--rate", 400_000]})
 
 
 def polling(runs):
@@ -263,6 +273,7 @@ ROWS = [
     ("disk", "the disk by itself, with the bytes of three replicas", 8, disk),
     ("first-write", "the disk by itself, by how its files were filled", 1, first_write),
     ("thrift", "with thrift, divided by without", 5, thrift),
+    ("gathering", "with gathering, divided by without", 5, gathering),
     ("polling", "loopback, replicas that poll under load", 7, polling),
     ("lone", "loopback, 128 B, one outstanding", 2, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
@@ -270,6 +281,7 @@ ROWS = [
     ("slots", "loopback, what a slot costs", 3, slots),
     ("nine", "loopback, 1,024 outstanding, more replicas", 3, nine_replicas),
     ("steady", "loopback, ten minutes at half the peak", 13, steady),
+    ("steady-linger", "loopback, the same with --linger 1000", 13, steady_lingering),
     ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
