@@ -1,9 +1,10 @@
-//! What saves work under load: thrift, lingering, and shortcuts on the path of the bytes. Most mistakes in them only cost time, which no
+//! What saves work under load: thrift, gathering, lingering, and shortcuts on the path of the bytes. Most mistakes in them only cost time, which no
 //! seed notices, so each has a test.
 
 use super::{Bug, edit};
 
 const THRIFT: &str = "engine/src/paxos/thrift.rs";
+const GATHERING: &str = "engine/src/paxos/gathering.rs";
 const LINGER: &str = "engine/src/paxos/linger.rs";
 const CACHE: &str = "engine/src/paxos/cache.rs";
 const WIRE: &str = "engine/src/wire/client.rs";
@@ -44,6 +45,41 @@ pub const BUGS: &[Bug] = &[
         "only the time ends it",
         ("synod-engine", "only_so_many_bytes_are_withheld"),
         &[edit(THRIFT, "|| «bytes >= WITHHELD_BYTES_MAX»", "false")],
+    ),
+    Bug::tested(
+        "a light load waits for more",
+        "any missing byte is waited for",
+        ("synod-engine", "a_light_load_never_waits"),
+        &[edit(GATHERING, "missing_bytes >= «MISSING_BYTES_MIN»", "1")],
+    ),
+    Bug::tested(
+        "what is in flight is waited for",
+        "only the bytes in the intake count as present",
+        ("synod-engine", "what_is_in_flight_is_not_waited_for"),
+        &[edit(
+            GATHERING,
+            "saturating_sub(«in_flight_bytes + bytes»)",
+            "bytes",
+        )],
+    ),
+    Bug::tested(
+        "clients that have left are expected for ever",
+        "the expected bytes never fade",
+        ("synod-engine", "clients_that_have_left_are_forgotten"),
+        &[edit(
+            GATHERING,
+            "-= «self.expected_bytes / FADING as usize»;",
+            "0",
+        )],
+    ),
+    Bug::tested(
+        "each request prolongs the wait for a burst",
+        "the time counts from the latest turn",
+        (
+            "synod-engine",
+            "a_batch_that_has_waited_for_room_does_not_wait_again",
+        ),
+        &[edit(GATHERING, "|| «self.began_at.unwrap_or(now)»", "now")],
     ),
     Bug::tested(
         "a full batch lingers",
