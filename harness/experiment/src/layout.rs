@@ -29,6 +29,8 @@ pub struct Layout {
     pub addresses: Vec<(ReplicaId, SocketAddr)>,
     /// `data`. However a run ends, gigabytes of its data go.
     folder: OwnFolder,
+    /// They keep other runs from the ports of `addresses`, if those were chosen here.
+    claims: Vec<ports::Claim>,
 }
 
 /// Where a run puts its files.
@@ -50,7 +52,13 @@ const SETTLE_MAX: Duration = Duration::from_secs(4);
 impl Layout {
     /// Makes the directories and certificates, and finds addresses.
     pub fn prepare(place: &Place<'_>) -> anyhow::Result<Layout> {
-        Layout::prepare_at(place, free_addresses(place.replicas)?)
+        let claims = ports::claim(usize::from(place.replicas))?;
+        let addresses = claims
+            .iter()
+            .map(|claim| (Ipv4Addr::LOCALHOST, claim.port).into());
+        let mut layout = Layout::prepare_at(place, (1..).map(ReplicaId).zip(addresses).collect())?;
+        layout.claims = claims;
+        Ok(layout)
     }
 
     /// The same for replicas whose addresses are known.
@@ -70,6 +78,7 @@ impl Layout {
             cluster,
             addresses,
             folder,
+            claims: Vec::new(),
         };
         if place.keep_data {
             layout.keep_data();
@@ -273,18 +282,6 @@ pub fn reclaim_data(results: &Path, data: Option<&Path>) -> anyhow::Result<()> {
         OwnFolder::reclaim(&data.join(name), &owner)?;
     }
     OwnFolder::reclaim(&results.join(names::DATA), &owner)
-}
-
-fn free_addresses(replicas: u8) -> anyhow::Result<Vec<(ReplicaId, SocketAddr)>> {
-    let ports = ports::free(usize::from(replicas))?;
-    let ids = (1..).map(ReplicaId);
-    Ok(ids
-        .zip(
-            ports
-                .into_iter()
-                .map(|port| (Ipv4Addr::LOCALHOST, port).into()),
-        )
-        .collect())
 }
 
 /// A name that is free in `--out`: the given one, or one made from the time.
