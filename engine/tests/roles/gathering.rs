@@ -117,6 +117,13 @@ fn a_long_batch_does_not_wait() {
     assert_eq!(load.round(&[70_000; 4]), [0, 1, 0, 1]);
 }
 
+/// On a slow path, batches are short so that each arrives soon.
+#[test]
+fn a_batch_that_is_full_waits_for_no_burst() {
+    let mut load = Load::steady(BYTES, 20 * MS);
+    assert_ne!([1, 2, 3].map(|client| load.send(client, BYTES)), [0; 3]);
+}
+
 #[test]
 fn what_is_in_flight_is_not_waited_for() {
     let mut load = Load::steady(BYTES, 400 * US);
