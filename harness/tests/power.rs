@@ -186,6 +186,20 @@ fn disks_whose_power_fails_can_stand_still_as_well() {
     assert!(!is_mounted(out.path()));
 }
 
+/// A run on simulated disks that lasts until the test ends it.
+fn long_run(out: &Path, flags: &[&str]) -> Child {
+    synod()
+        .args(["run", "--seconds", "30", "--outstanding", "8"])
+        .args(["--fault", "power-cut all at 20s", "--out"])
+        .arg(out)
+        .args(flags)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the binary starts")
+}
+
 fn pid(child: &Child) -> Pid {
     Pid::from_child(child)
 }
@@ -196,15 +210,7 @@ fn nothing_stays_mounted_whoever_is_killed() {
     let _turn = one_at_a_time();
     let out = directory();
     // The run: its disks end with it.
-    let mut child = synod()
-        .args(["run", "--seconds", "30", "--outstanding", "8", "--name"])
-        .args(["killed", "--fault", "power-cut all at 20s", "--out"])
-        .arg(out.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the binary starts");
+    let mut child = long_run(out.path(), &["--name", "killed"]);
     wait_until("the disks are mounted", || is_mounted(out.path()));
     std::thread::sleep(Duration::from_secs(2));
     kill_process(pid(&child), Signal::KILL).expect("our child");
@@ -225,28 +231,7 @@ fn nothing_stays_mounted_whoever_is_killed() {
 fn a_run_that_ends_early_leaves_the_files_of_its_disks() {
     let _turn = one_at_a_time();
     let out = directory();
-    let child = synod()
-        .args([
-            "run",
-            "--seconds",
-            "30",
-            "--outstanding",
-            "8",
-            "--keep-data",
-        ])
-        .args([
-            "--name",
-            "ended",
-            "--fault",
-            "power-cut all at 20s",
-            "--out",
-        ])
-        .arg(out.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the binary starts");
+    let child = long_run(out.path(), &["--name", "ended", "--keep-data"]);
     let folder = out.path().join("ended");
     wait_until("the load begins", || folder.join("load.log").exists());
     kill_process(pid(&child), Signal::TERM).expect("our child");
