@@ -150,8 +150,11 @@ fn mended(mut datagrams: BytesMut, shape: Shape) -> BytesMut {
 }
 
 impl Unfinished {
+    /// Numbers come again, so a first fragment with other bytes than the one that is here begins another packet.
     fn has(&self, fragment: &Fragment) -> bool {
         (self.packet, self.shape.packet_bytes) == (fragment.packet, fragment.packet_bytes)
+            && (fragment.index > 0
+                || self.contents[FRAGMENT_HEADER_BYTES..].starts_with(fragment.part))
     }
 }
 
@@ -270,6 +273,16 @@ mod tests {
             assert_eq!(of(&order), (others.clone(), 2), "without {lost}");
         }
         assert_eq!(of(&[0, 1, 2, 3, 5, 4, 6, 7, 8]), (others, 3));
+    }
+
+    /// A number comes again after 256 packets, and when the sender restarts.
+    #[test]
+    fn a_packet_is_not_joined_to_an_unfinished_one_of_the_same_number() {
+        let [mut datagrams, packets] = train(6_000, 3_000, 1_200);
+        datagrams[0][1] = datagrams[3][1];
+        datagrams.drain(1..3);
+        let one_by_one = reassembled(datagrams.iter().map(|each| (1, each)));
+        assert_eq!(one_by_one, (vec![packets[1].clone()], 1));
     }
 
     /// Its headers would take more memory than the packet.
