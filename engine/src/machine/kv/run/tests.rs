@@ -362,6 +362,12 @@ fn drawn() -> impl Strategy<Value = (u64, Vec<[u8; 4]>)> {
     (0u64..300, proptest::collection::vec(step, 1..6))
 }
 
+/// The steps that only read. The time is left out, because a command moves the time that it returns.
+fn query(drawn: &[[u8; 4]]) -> Vec<Step<'_>> {
+    let is_asked = |step: &Step| step.only_reads() && *step != Step::Time;
+    drawn.iter().map(step).filter(is_asked).collect()
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
@@ -385,16 +391,14 @@ proptest! {
     #[test]
     fn a_query_answers_like_a_command(
         before in proptest::collection::vec(drawn(), 0..10),
-        (now, asked) in drawn(),
+        (now, asked) in drawn().prop_filter("a query", |(_, asked)| !query(asked).is_empty()),
     ) {
         let mut machine = KvMachine::default();
         for (now, bytes) in &before {
             let steps: Vec<_> = bytes.iter().map(step).collect();
             apply(&mut machine, &command(*now, &steps));
         }
-        let steps: Vec<_> = asked.iter().map(step).filter(Step::only_reads).collect();
-        // A command moves the time that it returns.
-        prop_assume!(!steps.is_empty() && !steps.contains(&Step::Time));
+        let steps = query(&asked);
         let answer = ask(&machine, now, &steps);
         if answer != [OVERDUE] {
             prop_assert_eq!(answer, apply(&mut machine, &command(now, &steps)));
