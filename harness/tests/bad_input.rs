@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use crate::common::{Files, Finished, directory, run, synod, wait_until};
+use crate::common::{Files, Finished, directory, free_port, run, synod, wait_until};
 
 const USAGE: Option<i32> = Some(2);
 
@@ -388,9 +388,7 @@ fn a_replica_that_runs_twice_is_named_by_its_peers() {
         .status();
     assert!(copied.expect("every system has it").success());
     let _replica = files.start(1, false);
-    let free = std::net::UdpSocket::bind("127.0.0.1:0").expect("a free port");
-    let port = free.local_addr().expect("bound").port();
-    drop(free);
+    let port = free_port();
     let twin = files.replica_toml(1).replace("data-1", "data-twin");
     let own = format!("listen = \"127.0.0.1:{}\"", files.ports[0]);
     let twin = twin.replace(&own, &format!("listen = \"127.0.0.1:{port}\""));

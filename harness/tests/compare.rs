@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::common::{Finished, directory, one_at_a_time, run};
+use crate::common::{Finished, directory, free_port, one_at_a_time, run};
 
 const USAGE: Option<i32> = Some(2);
 
@@ -190,10 +190,7 @@ fn a_sweep_runs_on_the_machines_of_an_inventory() {
          roles = [\"replica\", \"client\"]\ndata = \"{}\"\n",
         data.display()
     );
-    let port = std::net::UdpSocket::bind("127.0.0.1:0")
-        .and_then(|socket| socket.local_addr())
-        .expect("a free port")
-        .port();
+    let port = free_port();
     let machines = write(
         &out.path().join("lab.toml"),
         &format!("port = {port}\n{host}"),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::common::{Files, Finished, directory, one_at_a_time, run, synod};
+use crate::common::{Files, Finished, directory, free_port, one_at_a_time, run, synod};
 use stub::{Faults, Stub};
 
 /// A moment of a loaded machine may spoil a measurement, but not three in a row.
@@ -174,9 +174,7 @@ fn what_keeps_a_load_from_beginning_is_one_line_with_the_remedy() {
             assert!(finished.complaint().contains(word), "{}", finished.stderr);
         }
     };
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let nobody = closed.local_addr().expect("bound").to_string();
-    drop(closed);
+    let nobody = format!("127.0.0.1:{}", free_port());
     refused(
         &format!("redis://{nobody}"),
         &[],

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::common::{Finished, directory, one_at_a_time, run, wait_until};
+use crate::common::{Finished, directory, free_port, one_at_a_time, run, wait_until};
 
 /// An inventory, its cluster, and the end of both.
 struct Lab {
@@ -79,11 +79,10 @@ fn text(path: &Path) -> &str {
 #[test]
 fn machines_come_and_go_while_a_cluster_works() {
     let _turn = one_at_a_time();
-    let port = std::net::UdpSocket::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
     let lab = Lab {
         directory: directory(),
         // The replicas take the ports from here on.
-        port: port.expect("a free port").port().min(65_000),
+        port: free_port(),
     };
     lab.write(&["a", "b", "c"]);
     lab.done(&["up"]);

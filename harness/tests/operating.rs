@@ -20,10 +20,7 @@ fn start(files: &Files, replicas: u8) -> Vec<Replica> {
 
 /// Has each replica serve its metrics, and returns their ports.
 fn serve_metrics(files: &Files) -> Vec<u16> {
-    let free = || std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let listeners: Vec<_> = files.ports.iter().map(|_| free()).collect();
-    let port = |listener: &std::net::TcpListener| listener.local_addr().expect("bound").port();
-    let ports: Vec<u16> = listeners.iter().map(port).collect();
+    let ports = synod_process::ports::free(files.ports.len()).expect("free ports");
     for (id, port) in (1..).zip(&ports) {
         let toml = std::fs::read_to_string(files.config(id)).expect("it was written");
         let toml = format!("{toml}[metrics]\nlisten = \"127.0.0.1:{port}\"\n");

@@ -4,7 +4,6 @@ pub mod mount;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
@@ -14,6 +13,7 @@ use synod_engine::ids::ClusterId;
 use synod_engine::metrics::Metric;
 use synod_engine::wire::client::ReplicaStatus;
 use synod_node::status::StatusRecord;
+use synod_process::ports;
 use synod_transport::Identity;
 
 /// Far beyond what any command here takes, also on a loaded machine.
@@ -37,6 +37,11 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> T {
 /// A directory on the disk that the build is on, since /tmp may be in memory.
 pub fn directory() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("the target directory takes files")
+}
+
+/// A port that the kernel gives to no client while it is not bound.
+pub fn free_port() -> u16 {
+    ports::free(1).expect("a free port")[0]
 }
 
 pub struct Finished {
@@ -150,6 +155,7 @@ pub struct Files {
     pub directory: PathBuf,
     pub cluster: String,
     pub ports: Vec<u16>,
+    _claims: Vec<ports::Claim>,
 }
 
 impl Files {
@@ -164,16 +170,13 @@ impl Files {
         ]);
         assert_eq!(finished.code, Some(0), "{}", finished.stderr);
         let cluster = finished.stdout.split('"').nth(1).expect("the id is quoted");
-        let sockets: Vec<UdpSocket> = (0..replicas)
-            .map(|_| UdpSocket::bind("127.0.0.1:0").expect("a free port"))
-            .collect();
-        let port = |socket: &UdpSocket| socket.local_addr().expect("bound").port();
+        let claims = ports::claim(usize::from(replicas)).expect("free ports");
         let files = Files {
             directory: directory.to_owned(),
             cluster: cluster.to_owned(),
-            ports: sockets.iter().map(port).collect(),
+            ports: claims.iter().map(|claim| claim.port).collect(),
+            _claims: claims,
         };
-        drop(sockets);
         for id in 1..=replicas {
             let toml = format!("{}{SMALL_SEGMENTS}", files.replica_toml(id));
             std::fs::write(files.config(id), toml).expect("written");

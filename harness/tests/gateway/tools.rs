@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::{Gateway, start_all, write};
-use crate::common::{Files, directory, one_at_a_time, wait_until};
+use crate::common::{Files, directory, free_port, one_at_a_time, wait_until};
 
 /// Runs a program that has to succeed, and returns what it said.
 fn tool(command: &mut Command) -> String {
@@ -225,7 +225,7 @@ fn replies_are_those_of_redis_byte_for_byte() {
     let files = Files::make(directory.path(), 1);
     let _replicas = start_all(&files);
     let gateway = Gateway::start(&files, &[]);
-    let port = synod_process::ports::free(1).expect("there are some")[0];
+    let port = free_port();
     let mut command = Command::new("redis-server");
     command.args(["--port", &port.to_string(), "--save", "", "--dir"]);
     let server = command.arg(directory.path()).stdout(Stdio::null()).spawn();

@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::{number, shows};
-use crate::common::{directory, synod, wait_until};
+use crate::common::{directory, free_port, synod, wait_until};
 
 /// Ends with its handle.
 struct Server(Child);
@@ -19,11 +19,6 @@ impl Drop for Server {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
-}
-
-fn free_port() -> u16 {
-    let socket = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    socket.local_addr().expect("bound").port()
 }
 
 fn start(program: &str, arguments: &[&str], port: u16) -> Server {

@@ -4,7 +4,9 @@
 mod network;
 
 use std::net::{SocketAddr, UdpSocket};
+use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -109,14 +111,17 @@ pub fn identity(directory: &Path, who: &str) -> Identity {
     .expect("an identity")
 }
 
-/// Ports that were free a moment ago. Replicas need to know each other's before they start.
+/// Replicas need to know each other's ports before they start, and find them free again when they restart. So no port is given out
+/// twice, and they lie below those that the kernel gives to clients.
 fn free_addresses(ids: &[ReplicaId]) -> Vec<(ReplicaId, SocketAddr)> {
-    let held: Vec<UdpSocket> = ids
-        .iter()
-        .map(|_| UdpSocket::bind("127.0.0.1:0").expect("a free port"))
-        .collect();
-    let address = |socket: &UdpSocket| socket.local_addr().expect("bound");
-    ids.iter().copied().zip(held.iter().map(address)).collect()
+    const PORTS: Range<u32> = 10_000..15_000;
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    // Programs that run at the same time mostly have neighbouring ids, and then begin far apart.
+    let start = std::process::id().wrapping_mul(1_931) % PORTS.len() as u32;
+    let next = |_| PORTS.start + (start + TRIED.fetch_add(1, Relaxed)) % PORTS.len() as u32;
+    let addresses = (PORTS.map(next)).map(|port| SocketAddr::from(([127, 0, 0, 1], port as u16)));
+    let free = addresses.filter(|address| UdpSocket::bind(address).is_ok());
+    ids.iter().copied().zip(free).collect()
 }
 
 /// A frame whose content is `length` bytes beginning with `number`.
