@@ -191,8 +191,7 @@ fn visitors_leave_no_sessions_behind_and_a_quiet_one_goes_on() {
         // Who only reads needs no session.
         assert_eq!(files.client(&["get", "a"]).stdout, "1\n");
     }
-    let status = files.status();
-    let counter = |metric| status.counter(1, metric).expect("it answers");
+    let counter = |metric| files.counter(1, metric).expect("it answers");
     assert_eq!(counter(metrics::SESSIONS_OPENED), VISITORS + 1);
     assert_eq!(counter(metrics::SESSIONS_CLOSED), VISITORS);
     assert_eq!(counter(metrics::SESSIONS), 1);
@@ -206,8 +205,7 @@ fn a_replica_reports_what_the_registry_lists_and_nothing_else() {
     let directory = directory();
     let files = Files::make(directory.path(), 1);
     let _replica = files.start(1, true);
-    let status = files.status();
-    let status = status.of(1).expect("it answers");
+    let status = files.status_of(1).expect("it answers");
     let reported: BTreeMap<&str, Kind> = status
         .metrics
         .iter()

@@ -22,7 +22,7 @@ fn clean_on_network(arguments: &[&str]) -> Option<serde_json::Value> {
         if finished.lacks_hosts() {
             return None;
         }
-        if !is_spoiled(&finished) {
+        if !finished.is_only_late() {
             return Some(checked(&finished, out.path()));
         }
     }
@@ -38,21 +38,9 @@ fn run_in(out: &Path, arguments: &[&str]) -> Finished {
     run(&all)
 }
 
-/// Whether all that is wrong with a run is that something came late.
-fn is_spoiled(finished: &Finished) -> bool {
-    let result = finished.json();
-    let problems = result["problems"].as_array().expect("a list");
-    let late = |problem: &serde_json::Value| {
-        let problem = problem.as_str().expect("text");
-        problem.starts_with("the rate was not held") || problem.starts_with("the load process")
-    };
-    !problems.is_empty() && problems.iter().all(late)
-}
-
 fn checked(finished: &Finished, out: &Path) -> serde_json::Value {
     let result = finished.json();
-    let expected = i32::from(is_spoiled(finished));
-    assert_eq!(finished.code, Some(expected), "{}", finished.stderr);
+    finished.assert_ok_or_late();
     for key in [
         "lost",
         "at_risk",

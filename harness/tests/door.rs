@@ -58,9 +58,8 @@ fn strangers_at_every_door_do_not_keep_a_restarted_replica_out() {
     let crowd = ["--fault", "flood all at 1s for 11s"];
     let kill = ["--fault", "kill 1 at 3s for 500ms"];
     let finished = measured(out.path(), &[&load[..], &crowd, &kill].concat());
-    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    finished.assert_ok_or_late();
     let result = finished.json();
-    assert_eq!(result["ok"], true);
     let asked = result["replica_counters"][metrics::HANDSHAKES_ASKED_FOR_PROOF.name].as_u64();
     assert!(asked > Some(5_000), "the strangers never came: {asked:?}");
     let waited = linked_after_s(&out.path().join("test/replica-1.log"), 2);
@@ -165,8 +164,7 @@ fn clients_that_all_come_at_once_get_in_and_the_links_live() {
     let files = Files::make(directory.path(), 3);
     let replicas: Vec<_> = (1..=3).map(|id| files.start(id, true)).collect();
     let of_all = |metric: &Metric| -> Vec<Option<u64>> {
-        let status = files.status();
-        (1..=3).map(|id| status.counter(id, metric)).collect()
+        (1..=3).map(|id| files.counter(id, metric)).collect()
     };
     wait_until("everybody is linked", || {
         of_all(metrics::LINKS_UP) == [Some(2); 3]

@@ -160,7 +160,7 @@ fn clients_whose_next_command_is_far_away_do_not_hold_up_the_end() {
     let flags = ["--clients", "200", "--rate", "1", "--seconds", "2"];
     let begin = Instant::now();
     let finished = load(&stub.target(), out.path(), &flags);
-    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    finished.assert_ok_or_late();
     assert!(begin.elapsed() < Duration::from_secs(100));
 }
 

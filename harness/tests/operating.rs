@@ -116,12 +116,15 @@ fn a_log_in_json_has_one_event_for_each_new_leader_with_its_cause() {
     };
     let mut replicas: Vec<Option<Replica>> = (1..=3).map(|id| Some(start(id, true))).collect();
     write(&files, 1);
-    let first = files.leader();
-    wait_until("nobody could lead instead", || {
-        files.admin(&["transfer", "--dry-run"]).code == Some(0)
+    // A leader goes on if its successor takes too long.
+    let mut moved = Value::Null;
+    wait_until("nobody leads instead", || {
+        let asked = files.admin(&["transfer", "--json"]);
+        (asked.code == Some(0))
+            .then(|| moved = asked.json())
+            .is_some()
     });
-    let moved = files.admin(&["transfer", "--json"]).json();
-    let second = moved["to"].as_u64().expect("a replica") as u8;
+    let [first, second] = ["from", "to"].map(|key| moved[key].as_u64().expect("a replica") as u8);
     write(&files, 1);
     wait_until("the killed one is not led by the second", || {
         files.leader() == second
@@ -145,7 +148,7 @@ fn a_log_in_json_has_one_event_for_each_new_leader_with_its_cause() {
         let event = events.iter().find(is_it);
         event.unwrap_or_else(|| panic!("{leader} after {former}: {events:?}"))
     };
-    assert_eq!(found(first, 0)["cause"], "none-known");
+    assert_eq!(events[0]["cause"], "none-known");
     assert_eq!(found(second, first)["cause"], "handed-over");
     let cause = found(third, second)["cause"].as_str().expect("a word");
     assert!(["process-ended", "not-heard"].contains(&cause), "{cause}");
@@ -318,7 +321,7 @@ fn a_backup_begins_a_new_cluster_with_the_same_state() {
     let saved = save();
     assert_eq!(saved.code, Some(0), "{}", saved.stderr);
     assert_eq!(save().code, Some(2), "nothing is overwritten");
-    let hash = |files: &Files, id| Some(files.status().of(id)?.state_hash);
+    let hash = |files: &Files, id| Some(files.status_of(id)?.state_hash);
     let before = hash(&files, 1).expect("it runs");
 
     let restore = |config: &Path| {

@@ -270,14 +270,23 @@ mod tests {
         lines.flush(GUARD);
         lines.push(b"the end\n");
         let text = reading.join().expect("the reader ends");
-        let kept = pushed - lost;
-        let expected: Vec<String> = (0..kept as usize).map(line).collect();
-        let expected = format!(
-            "{}{}the end\n",
-            expected.concat(),
-            notice(lost, false, Format::Text)
-        );
-        assert!(text == expected, "{} bytes", text.len());
+        // If the writer was late in filling the pipe, there is more than one gap.
+        let (mut next, mut reported) = (0, 0);
+        for each in text
+            .strip_suffix("the end\n")
+            .expect("it comes last")
+            .split_inclusive('\n')
+        {
+            let missing = each.split(' ').next().and_then(|count| count.parse().ok());
+            let expected = missing.map_or_else(
+                || line(next as usize),
+                |count| notice(count, false, Format::Text),
+            );
+            assert_eq!(each, expected);
+            next += missing.unwrap_or(1);
+            reported += missing.unwrap_or(0);
+        }
+        assert_eq!((next, reported), (pushed, lost));
         assert_eq!(lines.lost(), lost);
     }
 

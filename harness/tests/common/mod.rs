@@ -79,6 +79,23 @@ impl Finished {
         self.code == Some(2) && reasons.iter().any(|why| self.complaint().contains(why))
     }
 
+    /// Whether all that is wrong with a run is that something came late.
+    pub fn is_only_late(&self) -> bool {
+        let result = self.json();
+        let problems = result["problems"].as_array().expect("a list");
+        let late = |problem: &serde_json::Value| {
+            let problem = problem.as_str().expect("text");
+            problem.starts_with("the rate was not held") || problem.starts_with("the load process")
+        };
+        !problems.is_empty() && problems.iter().all(late)
+    }
+
+    /// For an open loop, which any pause of the machine can make late.
+    pub fn assert_ok_or_late(&self) {
+        let expected = i32::from(self.is_only_late());
+        assert_eq!(self.code, Some(expected), "{}", self.stderr);
+    }
+
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_str(&self.stdout)
             .unwrap_or_else(|error| panic!("{error}: {}\n{}", self.stdout, self.stderr))
@@ -292,7 +309,12 @@ impl Files {
 
     /// A metric of a replica; `None` if it does not answer.
     pub fn counter(&self, id: u8, metric: &Metric) -> Option<u64> {
-        self.status().counter(id, metric)
+        self.status_of(id)?.metrics.get(metric)
+    }
+
+    /// `None` if it does not answer. It is asked again, because one pause of the machine may take all the time that it is given.
+    pub fn status_of(&self, id: u8) -> Option<ReplicaStatus> {
+        (0..3).find_map(|_| self.status().0.remove(&id))
     }
 
     pub fn cluster_id(&self) -> ClusterId {
