@@ -151,12 +151,13 @@ impl Config {
             "at most a heartbeat, or commands would seem to be lost",
         )?;
         let lease = &timers.lease;
-        rule(
-            lease.interval_ns <= LEASE_NS_MAX && lease.margin_ns <= LEASE_NS_MAX,
-            "lease_ns and its margin",
-            lease.interval_ns.max(lease.margin_ns) as usize,
-            "at most ten seconds, which a new leader may have to wait",
-        )?;
+        for (name, ns) in [
+            ("lease_ns", lease.interval_ns),
+            ("lease_margin_ns", lease.margin_ns),
+        ] {
+            let at_most = "at most ten seconds, which a new leader may have to wait";
+            rule(ns <= LEASE_NS_MAX, name, ns as usize, at_most)?;
+        }
         rule(
             lease.drift_ppm <= DRIFT_PPM_MAX,
             "clock_drift_ppm",

@@ -113,6 +113,14 @@ fn each_mistake_is_named_with_its_place() {
             "linger_us = 30500: must be at most a heartbeat",
         ),
         (
+            format!("{GOOD}[timers]\nlease_ms = 10001\n"),
+            "lease_ms = 10001: must be at most ten seconds",
+        ),
+        (
+            format!("{GOOD}[timers]\nlease_margin_ms = 10001\n"),
+            "lease_margin_ms = 10001: must be at most ten seconds",
+        ),
+        (
             format!("{GOOD}[timers]\nheartbeat_ms = 200\n"),
             "election_timeout_ms = 300: must be at least three heartbeats",
         ),
