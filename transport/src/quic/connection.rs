@@ -268,8 +268,9 @@ impl Connection {
 
     /// Lets the other side open so many one-way streams, and lets so many bytes be under way in each direction.
     pub fn widen(&mut self, one_way_max: u32, window_bytes: u32) {
-        self.streams()
-            .widen(one_way_max.into(), window_bytes.into());
+        let established = self.established.as_mut().expect("it is connected");
+        (established.streams).widen(one_way_max.into(), window_bytes.into());
+        established.recovery.widen(window_bytes.into());
     }
 
     /// Takes as much from the front of `chunk` as there is room for, and returns how much that is.

@@ -108,6 +108,7 @@ impl Established {
             PacketSize::new(settings.discovery, remote.packet_bytes_max),
             // Either may hold until the request is acknowledged.
             nanos(ack_delay.max(remote.ack_delay_max)),
+            settings.send_window,
         );
         let keep_alive_ns = settings.keep_alive.map(nanos);
         let established = Established {

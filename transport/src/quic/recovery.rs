@@ -20,7 +20,9 @@ const PROBES: u8 = 2;
 /// The timeout doubles so many times at most.
 const DOUBLINGS_MAX: u32 = 16;
 /// No more packets wait for their acknowledgement, apart from probes. The largest window has fewer, unless they are short.
-const SENT_MAX: usize = 16_384;
+const SENT_MAX: u64 = 16_384;
+/// A smaller window has a packet for each so many bytes, since the memory budget of a client goes by its window.
+const WINDOW_BYTES_PER_PACKET: u64 = 256;
 /// The probes beyond that. A silent side gets fewer before it is given up, since their timeout doubles.
 const SENT_PROBES_MAX: usize = 64;
 /// So many of the oldest packets are searched for something that can travel with probes.
@@ -29,6 +31,7 @@ const SEARCHED_MAX: usize = 64;
 pub struct Recovery {
     /// The packets that have to be acknowledged, by their numbers. The first one has not been.
     sent: Queue<Sent>,
+    sent_max: usize,
     in_flight_bytes: u64,
     /// One more than the highest number that was acknowledged.
     acked_end: u64,
@@ -79,9 +82,16 @@ struct Acked {
 }
 
 impl Recovery {
-    pub fn new(round_trip: RoundTrip, size: PacketSize, ack_delay_ns: u64) -> Recovery {
+    /// `window_bytes` is how much the streams keep for retransmission.
+    pub fn new(
+        round_trip: RoundTrip,
+        size: PacketSize,
+        ack_delay_ns: u64,
+        window_bytes: u64,
+    ) -> Recovery {
         Recovery {
             sent: Queue::default(),
+            sent_max: sent_max(window_bytes),
             in_flight_bytes: 0,
             acked_end: 0,
             last_sent_at: Time(0),
@@ -98,6 +108,11 @@ impl Recovery {
             marks: Some([0; 3]),
             losses: Losses::default(),
         }
+    }
+
+    /// The streams keep so much from now on.
+    pub fn widen(&mut self, window_bytes: u64) {
+        self.sent_max = sent_max(window_bytes);
     }
 
     pub fn acked_end(&self) -> u64 {
@@ -128,12 +143,17 @@ impl Recovery {
 
     /// Whether no further packet can be remembered.
     pub fn is_full(&self) -> bool {
-        self.sent.len() >= SENT_MAX
+        self.sent.len() >= self.sent_max
+    }
+
+    /// Whether there is room for the probes that go to a new address, beside those that went to the former one in vain.
+    pub fn may_move(&self) -> bool {
+        self.sent.len() < self.sent_max + SENT_PROBES_MAX / 2
     }
 
     /// Whether the other side keeps drawing probes, and acknowledges fewer than it gets.
     pub fn is_overfull(&self) -> bool {
-        self.sent.len() >= SENT_MAX + SENT_PROBES_MAX
+        self.sent.len() >= self.sent_max + SENT_PROBES_MAX
     }
 
     /// There is nothing to send.
@@ -353,4 +373,8 @@ impl Recovery {
             self.round_trip = RoundTrip::guessed(self.round_trip.smoothed());
         }
     }
+}
+
+fn sent_max(window_bytes: u64) -> usize {
+    SENT_MAX.min(window_bytes / WINDOW_BYTES_PER_PACKET) as usize
 }

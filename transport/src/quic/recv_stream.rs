@@ -13,7 +13,9 @@ const CHUNK_BYTES_MIN: usize = 512;
 /// So is any chunk that has to wait behind so many. Each of them may keep a whole train.
 const READY_CHUNKS_MAX: usize = 64;
 /// The limit on pieces beyond a gap. A full window of the smallest packets has fewer, in whichever order they come.
-const EARLY_PIECES_MAX: usize = 4_096;
+const EARLY_PIECES_MAX: u64 = 4_096;
+/// A connection with a small window may have a piece for each so many bytes of it. Each takes about 70 bytes beside its contents.
+const WINDOW_BYTES_PER_PIECE: u64 = 128;
 
 pub struct RecvStream {
     /// What can be read: these chunks, and then `tail`.
@@ -54,15 +56,21 @@ impl RecvStream {
         }
     }
 
-    /// Takes in bytes, which may have come before. Returns by how much the stream has grown.
+    /// Takes in bytes, which may have come before. Returns by how much the stream has grown. `shared_bytes` is the window of its connection.
     #[inline]
-    pub fn insert(&mut self, offset: u64, data: Bytes) -> Result<u64, TransportError> {
+    pub fn insert(
+        &mut self,
+        offset: u64,
+        data: Bytes,
+        shared_bytes: u64,
+    ) -> Result<u64, TransportError> {
         let end = offset + data.len() as u64;
         self.window.check(end)?;
         let growth = end.saturating_sub(self.end);
         self.end += growth;
         if offset > self.ready_end {
-            return self.keep_early(offset, &data).map(|()| growth);
+            let pieces_max = EARLY_PIECES_MAX.min(shared_bytes / WINDOW_BYTES_PER_PIECE);
+            return self.keep_early(offset, &data, pieces_max).map(|()| growth);
         }
         self.append(offset, data);
         while let Some(next) = self.early.first_entry()
@@ -94,7 +102,12 @@ impl RecvStream {
     }
 
     #[cold]
-    fn keep_early(&mut self, mut offset: u64, mut data: &[u8]) -> Result<(), TransportError> {
+    fn keep_early(
+        &mut self,
+        mut offset: u64,
+        mut data: &[u8],
+        pieces_max: u64,
+    ) -> Result<(), TransportError> {
         while !data.is_empty() {
             let next = self.early.range(offset + 1..).next();
             let room = next.map_or(u64::MAX, |(start, _)| start - offset);
@@ -108,7 +121,7 @@ impl RecvStream {
             }
             (offset, data) = (offset + piece.len() as u64, rest);
         }
-        if self.early.len() > EARLY_PIECES_MAX {
+        if self.early.len() as u64 > pieces_max {
             let reason = "a stream has too many gaps";
             return Err(violation(TransportErrorCode::INTERNAL_ERROR, reason));
         }
@@ -185,7 +198,9 @@ mod tests {
         let mut stream = RecvStream::new(1 << 20);
         let packets: Vec<Bytes> = (0..=255).map(|nth| vec![nth; 9_000].into()).collect();
         for (nth, packet) in (0..).zip(&packets) {
-            stream.insert(nth * 600, packet.slice(..600)).unwrap();
+            stream
+                .insert(nth * 600, packet.slice(..600), 1 << 20)
+                .unwrap();
         }
         let kept = packets.iter().filter(|packet| !packet.is_unique());
         assert_eq!(kept.count(), READY_CHUNKS_MAX);

@@ -164,11 +164,12 @@ impl Streams {
     /// Takes in a part of `packet`.
     #[inline]
     pub fn receive(&mut self, part: &StreamPart<'_>, packet: &Bytes) -> Result<(), TransportError> {
+        let window_bytes = self.window.bytes;
         let stream = self.incoming(part.id)?;
         if part.is_last {
             stream.finish(part.offset + part.data.len() as u64);
         }
-        let growth = stream.insert(part.offset, packet.slice_ref(part.data))?;
+        let growth = stream.insert(part.offset, packet.slice_ref(part.data), window_bytes)?;
         self.received += growth;
         self.window.check(self.received)
     }

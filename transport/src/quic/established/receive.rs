@@ -11,7 +11,7 @@ use quinn_proto::{
 use ring::rand::{SystemRandom, generate};
 use synod_engine::ids::Time;
 
-use super::{Challenge, Established, nanos, settle, violation};
+use super::{Challenge, Established, TICKETS_BYTES_MAX, nanos, settle, violation};
 use crate::path::MTU_MIN;
 use crate::quic::frames::{Ack, Frame};
 use crate::quic::varint;
@@ -114,7 +114,8 @@ impl Established {
             Frame::HandshakeDone => self.is_confirmed = true,
             Frame::Crypto { offset, data } => {
                 let rare = &mut *self.rare;
-                rare.tickets.insert(offset, Bytes::copy_from_slice(data))?;
+                rare.tickets
+                    .insert(offset, Bytes::copy_from_slice(data), TICKETS_BYTES_MAX)?;
                 while let Ok(Some(chunk)) = rare.tickets.read() {
                     rare.session.read(&chunk)?;
                 }
@@ -164,7 +165,7 @@ impl Established {
 
     fn move_on(&mut self, now: Time, token: u64) {
         // Each move sends probes, whatever the window says. A caller that acknowledges nothing must not pile them up.
-        if !self.recovery.is_full()
+        if self.recovery.may_move()
             && let Some(passed) = self.rare.challenge.take_if(|it| it.token == token)
         {
             let former = std::mem::replace(&mut self.remote, passed.to);

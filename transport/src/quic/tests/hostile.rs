@@ -75,14 +75,20 @@ fn a_stranger_has_room_for_a_hello_and_no_more() {
     }
 }
 
+/// The window of a client among many, and that of a link.
+const WINDOWS: [u32; 2] = [64 << 10, 10 << 20];
+
 #[test]
 fn the_gaps_of_a_stream_are_limited() {
-    let mut pair = Pair::linked(OURS, 3, CALM);
-    let last = (1..10_000).find(|nth| {
-        say(&mut pair, &[0x0e, 2, 2 * nth, 1, 7]);
-        pair.ends[CALLED].lost.is_some()
+    let refused = WINDOWS.map(|window| {
+        let mut pair = Pair::linked(OURS, 3, CALM);
+        pair.ends[CALLED].ours().widen(3, window);
+        (1..10_000).find(|nth| {
+            say(&mut pair, &[0x0e, 2, 2 * nth, 1, 7]);
+            pair.ends[CALLED].lost.is_some()
+        })
     });
-    assert_eq!(last, Some(4_097));
+    assert_eq!(refused, [Some(513), Some(4_097)]);
 }
 
 #[test]
@@ -142,21 +148,43 @@ fn a_caller_cannot_answer_for_an_address_with_what_it_has_seen_elsewhere() {
     }
 }
 
+/// Whether the caller is followed to another port.
+fn moves(pair: &mut Pair, port: u16) -> bool {
+    let from = SocketAddr::from(([10, 0, 0, 1], port));
+    let ping = forge(pair, &[0x01]);
+    pair.inject(CALLED, from, &ping);
+    let token = pair.ends[CALLED].ours().established().token().unwrap();
+    respond(pair, from, token);
+    let called = pair.ends[CALLED].ours();
+    while called.transmit(pair.now, 1, &mut Vec::new()).is_some() {}
+    called.remote_address() == from
+}
+
 #[test]
 fn a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever() {
-    let mut pair = Pair::linked(OURS, 7, CALM);
-    let is_followed = |nth: &u16| {
-        let from = SocketAddr::from(([10, 0, 0, 1], 1_000 + nth % 2));
-        let ping = forge(&mut pair, &[0x01]);
-        pair.inject(CALLED, from, &ping);
-        let token = pair.ends[CALLED].ours().established().token().unwrap();
-        respond(&mut pair, from, token);
-        let called = pair.ends[CALLED].ours();
-        while called.transmit(pair.now, 1, &mut Vec::new()).is_some() {}
-        called.remote_address() == from
-    };
-    let moves = (0..20_000).take_while(is_followed).count();
-    assert!((100..10_000).contains(&moves), "{moves}");
+    for (window, moves_max) in WINDOWS.into_iter().zip([200, 10_000]) {
+        let mut pair = Pair::linked(OURS, 7, CALM);
+        pair.ends[CALLED].ours().widen(3, window);
+        let followed = (0..20_000).take_while(|nth| moves(&mut pair, 1_000 + nth % 2));
+        let followed = followed.count();
+        assert!((moves_max / 2..moves_max).contains(&followed), "{followed}");
+    }
+}
+
+/// What was sent to its former address can't be acknowledged before it has been followed.
+#[test]
+fn a_caller_is_followed_although_no_more_replies_may_be_in_flight() {
+    let mut pair = Pair::linked(OURS, 11, CALM);
+    let called = pair.ends[CALLED].ours();
+    called.widen(3, WINDOWS[0]);
+    let id = called.open(Dir::Uni).unwrap();
+    for _ in 0..1_000 {
+        called.write(id, &mut Bytes::from_static(b"ok"));
+        pair.now += CALM.delay;
+        called.transmit(pair.now, 1, &mut Vec::new());
+    }
+    assert!(called.established().recovery.is_full());
+    assert!(moves(&mut pair, 1_000));
 }
 
 /// Each acknowledgement ends with a packet that needs none, so the round trip does not seem to grow.
