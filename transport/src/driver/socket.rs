@@ -178,9 +178,11 @@ impl DatagramSocket {
         events: [Option<BorrowedFd<'_>>; EVENTS],
     ) -> io::Result<Woken> {
         if let Calls::Ring(ring) = &mut self.calls {
-            let by_events = ring.sleep(wait, events)?;
+            // A ring does not tell of a report that a send has met. A send that finds no room only might have met one.
+            let has_reports = self.has_reports && !self.is_blocked;
+            let by_events = ring.sleep(if has_reports { Duration::ZERO } else { wait }, events)?;
             return Ok(Woken {
-                by_datagrams: ring.has_arrived(),
+                by_datagrams: has_reports || ring.has_arrived(),
                 by_events,
             });
         }

@@ -300,3 +300,23 @@ fn a_port_without_a_process_is_named_and_costs_others_no_datagram() {
         assert_eq!(socket.take_refusals(), [gone_at]);
     });
 }
+
+/// A call that fails because of a report takes away the error that would have ended a sleep.
+#[test]
+fn a_report_ends_a_sleep_although_a_later_datagram_has_met_it() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut socket, alive) = (bind(), listener());
+        let gone_at = listener().local_addr().expect("bound");
+        let sleep = |socket: &mut DatagramSocket, wait| socket.sleep(wait, [None; EVENTS]);
+        sleep(&mut socket, Duration::ZERO).expect("it sleeps");
+        socket.post(to(gone_at, 4), b"gone".to_vec(), 64);
+        let to_alive = to(alive.local_addr().expect("bound"), 4);
+        send(&mut socket, to_alive, b"here");
+        assert!(
+            sleep(&mut socket, PATIENCE)
+                .expect("it sleeps")
+                .by_datagrams
+        );
+        assert_eq!(socket.take_refusals(), [gone_at]);
+    });
+}
