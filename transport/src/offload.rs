@@ -18,6 +18,16 @@ pub struct Offload {
     log: RateLimitedLog,
 }
 
+/// What has become of datagrams that the kernel was given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Sent,
+    /// They can be sent later.
+    NoRoom,
+    /// They are lost, as on any network.
+    Refused,
+}
+
 impl Offload {
     /// Also sets the options of the socket.
     pub fn new(socket: &UdpSocket) -> io::Result<Offload> {
@@ -36,16 +46,15 @@ impl Offload {
         self.packets_max.load(Relaxed)
     }
 
-    /// Sends datagrams, and returns whether there was room. Those that the kernel refuses for another reason are lost, as on any
-    /// network.
-    pub fn send(&self, socket: &UdpSocket, transmit: &Transmit<'_>) -> bool {
+    /// Gives datagrams to the kernel.
+    pub fn send(&self, socket: &UdpSocket, transmit: &Transmit<'_>) -> Outcome {
         let attempt = |transmit: &Transmit<'_>| self.state.try_send(socket.into(), transmit);
         // The first error may be that of an earlier datagram.
         let Err(error) = attempt(transmit).or_else(|_| attempt(transmit)) else {
-            return true;
+            return Outcome::Sent;
         };
         match error.raw_os_error() {
-            Some(libc::EAGAIN) => return false,
+            Some(libc::EAGAIN) => return Outcome::NoRoom,
             // Probes find the size of packets that way, and closed ports are reported elsewhere.
             Some(libc::EMSGSIZE | libc::ECONNREFUSED) => {}
             Some(libc::EIO | libc::EINVAL)
@@ -64,7 +73,7 @@ impl Offload {
                 ));
             }
         }
-        true
+        Outcome::Refused
     }
 }
 

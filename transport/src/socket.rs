@@ -13,7 +13,7 @@ use rustix::net::sockopt;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::gso::{GSO_BYTES_MAX, GsoBatches, packets_of};
-use crate::offload::Offload;
+use crate::offload::{Offload, Outcome};
 use crate::socket_counters::{SocketCounters, packets_in};
 
 /// The size of the kernel's buffer in each direction. The default of 208 KiB loses packets at full rate.
@@ -54,9 +54,11 @@ impl GsoSocket {
     }
 
     fn send(&self, transmit: &Transmit) -> io::Result<()> {
-        if !self.offload.send(&self.sending, transmit) {
+        match self.offload.send(&self.sending, transmit) {
+            Outcome::Sent => {}
             // The runtime has to see for itself that there is no room, or it would not wait for some.
-            self.inner.try_send(transmit)?;
+            Outcome::NoRoom => self.inner.try_send(transmit)?,
+            Outcome::Refused => return Ok(()),
         }
         let packets = packets_in(transmit.contents.len(), transmit.segment_size);
         self.counters.note_sent(packets);

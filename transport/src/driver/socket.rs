@@ -17,7 +17,7 @@ use super::received::Received;
 use super::refusals;
 use super::trains::{Train, Trains};
 use super::uring::Ring;
-use crate::offload::Offload;
+use crate::offload::{Offload, Outcome};
 use crate::socket::bind;
 use crate::socket_counters::{SocketCounters, packets_in};
 
@@ -287,12 +287,12 @@ impl DatagramSocket {
             segment_size: transmit.segment_size,
             src_ip: transmit.src_ip,
         };
-        let has_room = self.offload.send(&self.socket, &transmit);
-        if has_room {
+        let outcome = self.offload.send(&self.socket, &transmit);
+        if outcome == Outcome::Sent {
             let packets = packets_in(transmit.contents.len(), transmit.segment_size);
             self.counters.note_sent(packets);
         }
-        has_room
+        outcome != Outcome::NoRoom
     }
 }
 

@@ -111,6 +111,7 @@ fn an_address_that_the_kernel_refuses_does_not_end_the_trains() {
             socket.flush();
             assert_eq!((socket.packets_max(), socket.is_blocked()), (before, false));
         }
+        assert_eq!(sends(&socket), 0, "nothing has left");
     });
 }
 
