@@ -181,6 +181,9 @@ impl InStream {
     fn fill(&mut self, quic: &mut Connection) -> Result<bool, FrameReadError> {
         let chunk = quic.read(self.id);
         let chunk = chunk.map_err(|Ended| FrameReadError::Finished)?;
-        Ok(chunk.map(|chunk| self.rest = chunk).is_some())
+        let has_arrived = chunk.is_some();
+        // Even if nothing is left of the last chunk, it keeps its whole train in memory.
+        self.rest = chunk.unwrap_or_default();
+        Ok(has_arrived)
     }
 }

@@ -1,5 +1,7 @@
 //! A network that loses, repeats, delays and swallows datagrams, and replicas that check what arrives.
 
+mod callers;
+
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,8 +19,7 @@ use crate::driver::received::Received;
 use crate::path::Route;
 use crate::paths::Paths;
 use crate::{
-    AuthorityKey, FirstPackets, Identity, Limits, MTU_MIN, Resolver, Terms, TransportConfig,
-    make_certificates,
+    AuthorityKey, Identity, Limits, MTU_MIN, Resolver, Terms, TransportConfig, make_certificates,
 };
 
 const CLUSTER: ClusterId = ClusterId(7);
@@ -79,6 +80,8 @@ pub struct World {
     directory: tempfile::TempDir,
     replicas: Vec<Replica>,
     datagrams: BTreeMap<(Duration, u64), Datagram>,
+    /// Shares of the memory of delivered datagrams, which show whether a replica still holds it.
+    buffers: Vec<Bytes>,
     random: SplitMix64,
     seed: u64,
     origin: Instant,
@@ -113,6 +116,7 @@ impl World {
             directory,
             replicas: Vec::new(),
             datagrams: BTreeMap::new(),
+            buffers: Vec::new(),
             random: SplitMix64::new(!seed),
             seed,
             origin: Instant::now(),
@@ -208,6 +212,7 @@ impl World {
 
     fn deliver(&mut self) {
         let now = self.origin + self.now;
+        self.buffers.retain(|buffer| !buffer.is_unique());
         while let Some(entry) = self.datagrams.first_entry() {
             if entry.key().0 > self.now {
                 return;
@@ -217,13 +222,15 @@ impl World {
             let Some(endpoint) = to.and_then(|at| self.replicas[at].endpoint.as_mut()) else {
                 continue;
             };
+            let mut bytes = BytesMut::from(&datagram.bytes[..]);
+            self.buffers.push(bytes.split_to(0).freeze());
             endpoint.begin(now);
             endpoint.receive(Received {
                 from: datagram.from,
                 to: None,
                 ecn: None,
                 datagram_bytes: datagram.bytes.len(),
-                bytes: datagram.bytes[..].into(),
+                bytes,
             });
         }
     }
@@ -345,53 +352,11 @@ impl World {
         self.deliver();
     }
 
-    /// Whose call is answered next, or nobody's.
-    pub fn next_caller(&self, at: usize) -> Option<usize> {
-        let endpoint = self.replicas[at].endpoint.as_ref().expect("it runs");
-        let caller = endpoint.next_caller()?;
-        (0..self.replicas.len()).find(|at| address(*at) == caller)
-    }
-
-    /// First packets of strangers, all at once, and a turn.
-    pub fn flood(&mut self, at: usize, packets: u32) {
-        self.call_from_strangers(at, packets);
-        self.turn(at);
-    }
-
-    pub fn call_from_strangers(&mut self, at: usize, packets: u32) {
-        let strangers = (0..packets).map(|nth| SocketAddr::from(([192, 0, 2, nth as u8], 9)));
-        self.call(at, FirstPackets::new(1), strangers);
-    }
-
-    /// Calls that the peer never completes, as if it heard no answer.
-    pub fn call_in_vain(&mut self, at: usize, peer: usize, packets: u32) {
-        let first = FirstPackets::new(1 + packets);
-        self.call(at, first, (0..packets).map(|_| address(peer)));
-    }
-
-    /// Ends a turn, and returns whether a stranger was answered.
-    pub fn answers_stranger(&mut self, at: usize) -> bool {
+    /// A replica at the beginning of a turn.
+    pub fn endpoint(&mut self, at: usize) -> &mut Endpoint {
         let endpoint = self.replicas[at].endpoint.as_mut().expect("it runs");
-        endpoint.answer_callers();
-        endpoint.process();
-        let sent = std::iter::from_fn(|| endpoint.transmit(&mut Vec::new()));
-        sent.filter(|each| each.destination.port() != PORT).count() > 0
-    }
-
-    fn call(&mut self, at: usize, mut first: FirstPackets, all: impl Iterator<Item = SocketAddr>) {
-        let now = self.origin + self.now;
-        let endpoint = self.replicas[at].endpoint.as_mut().expect("it runs");
-        endpoint.begin(now);
-        for from in all {
-            let bytes = first.write();
-            endpoint.receive(Received {
-                from,
-                to: None,
-                ecn: None,
-                datagram_bytes: bytes.len(),
-                bytes: bytes[..].into(),
-            });
-        }
+        endpoint.begin(self.origin + self.now);
+        endpoint
     }
 
     pub fn connections(&self, at: usize) -> usize {
@@ -474,8 +439,10 @@ impl World {
         assert_eq!(full, 0, "seed {}", self.seed);
     }
 
-    /// Nothing remains of connections that have ended.
+    /// Nothing remains of connections that have ended, or of datagrams that have been read.
     pub fn expect_little_is_kept(&self) {
+        let is_free = self.buffers.iter().all(Bytes::is_unique);
+        assert!(is_free, "seed {}: a datagram is kept", self.seed);
         for at in 0..self.replicas.len() {
             let connections = self.connections(at);
             let links = self.replicas.len() - 1;
