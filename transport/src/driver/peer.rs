@@ -1,5 +1,7 @@
 //! The lanes of an identified peer.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use quinn_proto::Dir;
 use synod_engine::ids::ReplicaId;
@@ -19,13 +21,20 @@ const READ_BYTES: usize = 1024 * 1024;
 pub struct PeerStreams {
     pub peer: ReplicaId,
     /// In the order of [`Lane::ALL`].
-    out: [OutStream; 3],
+    out: [OutLane; 3],
     /// It knows messages of kinds up to this.
     kind_max: u8,
     /// The queue of the Data lane was full, and the engine has not been told yet.
     has_dropped: bool,
     input: Vec<InLane>,
     pub has_other_limits: bool,
+}
+
+struct OutLane {
+    stream: OutStream,
+    /// The lengths of the frames that QUIC has not accepted in full, and their sum.
+    lengths: VecDeque<u32>,
+    bytes: usize,
 }
 
 struct InLane {
@@ -40,7 +49,7 @@ impl PeerStreams {
     pub fn new(greeted: Greeted, has_other_limits: bool) -> PeerStreams {
         PeerStreams {
             peer: greeted.peer,
-            out: greeted.lanes,
+            out: greeted.lanes.map(OutLane::new),
             kind_max: greeted.kind_max,
             has_dropped: false,
             input: vec![InLane {
@@ -57,7 +66,7 @@ impl PeerStreams {
         let at = lane_index(lane);
         if frame.kind() > self.kind_max {
             counters.link_dropped_frames.add(1);
-        } else if self.out[at].push(&frame.head, &frame.body) {
+        } else if self.out[at].push(frame) {
             counters.sent[at].add(1, frame.len() as u64);
         } else {
             self.has_dropped |= lane == Lane::Data;
@@ -68,14 +77,14 @@ impl PeerStreams {
 
     /// Passes on as much as QUIC accepts, Control first.
     pub fn write(&mut self, quic: &mut Connection) {
-        for stream in &mut self.out {
-            stream.write(quic);
+        for lane in &mut self.out {
+            lane.write(quic);
         }
     }
 
     /// The number of frames that QUIC has not accepted yet.
     pub fn frames(&self) -> u64 {
-        self.out.iter().map(OutStream::frames).sum()
+        self.out.iter().map(|lane| lane.lengths.len() as u64).sum()
     }
 
     /// Whether frames are waiting for room among the arrivals.
@@ -92,7 +101,7 @@ impl PeerStreams {
         counters: &Counters,
     ) -> Result<(), String> {
         // The peer acknowledges the last of the queue, so there is always a read after that has left.
-        if self.has_dropped && self.out[lane_index(Lane::Data)].bytes() == 0 {
+        if self.has_dropped && self.out[lane_index(Lane::Data)].bytes == 0 {
             self.has_dropped = false;
             arrivals.push_link_ready(self.peer);
         }
@@ -155,5 +164,35 @@ impl PeerStreams {
         }
         self.input[at].lane = Some(lane);
         Ok(Some(lane))
+    }
+}
+
+impl OutLane {
+    fn new(stream: OutStream) -> OutLane {
+        OutLane {
+            stream,
+            lengths: VecDeque::new(),
+            bytes: 0,
+        }
+    }
+
+    /// Returns whether there was room.
+    fn push(&mut self, frame: &Frame) -> bool {
+        let has_room = self.stream.push(&frame.head, &frame.body);
+        if has_room {
+            self.lengths.push_back(frame.len() as u32);
+            self.bytes += frame.len();
+        }
+        has_room
+    }
+
+    fn write(&mut self, quic: &mut Connection) {
+        self.stream.write(quic);
+        while let Some(first) = self.lengths.front().map(|length| *length as usize)
+            && self.bytes - first >= self.stream.bytes()
+        {
+            self.lengths.pop_front();
+            self.bytes -= first;
+        }
     }
 }

@@ -20,8 +20,6 @@ pub struct OutStream {
     chunk: Bytes,
     /// Bytes that QUIC has not accepted.
     bytes: usize,
-    /// Frames added since QUIC last accepted everything.
-    frames: u64,
     bytes_max: usize,
     /// The other side knows frames of kinds up to this. Others are not sent.
     pub kind_max: u8,
@@ -36,7 +34,6 @@ impl OutStream {
             buffer: WriteBuffer::default(),
             chunk: Bytes::new(),
             bytes: 0,
-            frames: 0,
             bytes_max,
             kind_max: u8::MAX,
             total,
@@ -56,18 +53,11 @@ impl OutStream {
         if let Some(total) = &self.total {
             total.add(bytes);
         }
-        self.frames += 1;
         true
     }
 
     pub fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    /// The number of frames that are lost if the connection ends now. Those that the other side has not acknowledged
-    /// are not included.
-    pub fn frames(&self) -> u64 {
-        self.frames
     }
 
     /// Passes on as much as QUIC accepts. There is room for more when a packet has come.
@@ -85,7 +75,6 @@ impl OutStream {
                 total.sub(written);
             }
         }
-        self.frames = 0;
     }
 }
 
