@@ -260,6 +260,8 @@ impl Endpoint {
         }
         while let Some(at) = self.connections.next_event() {
             self.drive(at);
+            // Its event may be of the last turn, whose output has left since.
+            self.connections.note_output(at);
             // It may have had a place that is free now.
             self.waiting.may_enter = true;
         }
@@ -301,7 +303,7 @@ impl Endpoint {
     pub fn deadline(&self) -> Option<Instant> {
         let deadlines = [
             self.connections.deadline(),
-            self.links.deadline(self.now),
+            self.links.deadline(self.now).filter(|_| !self.is_closing),
             self.next_entry(),
         ];
         deadlines.into_iter().flatten().min()

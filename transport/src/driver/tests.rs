@@ -171,6 +171,58 @@ fn frames_that_wait_are_read_as_soon_as_there_is_room() {
     world.expect_all_arrived();
 }
 
+/// Its sender may be waiting for the credit that this frees.
+#[test]
+fn a_link_may_send_after_frames_that_had_to_wait_were_read() {
+    let limits = Limits {
+        inbox_peer_bytes_max: 30_000,
+        ..Limits::default()
+    };
+    let mut world = World::with(2, 12, loopback, limits);
+    world.path.mtu = 65_000;
+    world.run(SECOND, false);
+    world.send_frame(0, 1, Lane::Data, 40_000);
+    world.run(Duration::ZERO, false);
+    world.wait(world.path.delay);
+    let endpoint = world.endpoint(1);
+    endpoint.process();
+    endpoint.drain(&mut Vec::new());
+    while endpoint.transmit(&mut Vec::new()).is_some() {}
+    assert!(endpoint.has_input(), "a lane has waited");
+    endpoint.process();
+    assert!(endpoint.has_output());
+}
+
+#[test]
+fn frames_that_have_arrived_are_not_counted_as_lost_with_their_link() {
+    let (mut world, sent) = (World::new(2, 13), 300);
+    world.run(SECOND, false);
+    for _ in 0..sent {
+        world.send_frame(0, 1, Lane::Data, 40_000);
+    }
+    while world.arrived() < 50 {
+        world.run(world.path.delay, false);
+    }
+    world.stop(1);
+    world.run(30 * SECOND, false);
+    let dropped = world.sum(|counters| counters.link_dropped_frames.get());
+    assert!((1..=sent - world.arrived()).contains(&dropped), "{dropped}");
+}
+
+#[test]
+fn a_replica_that_ends_sleeps_while_it_waits_for_its_peers() {
+    for at in [0, 1] {
+        let mut world = World::new(2, 14);
+        world.path.delay = millis(20);
+        world.run(SECOND, false);
+        world.stop(1 - at);
+        world.endpoint(at).close("it ends");
+        // This fails if turns follow each other without any time passing.
+        world.run(SECOND, false);
+        assert!(world.endpoint(at).is_closed());
+    }
+}
+
 #[test]
 fn a_frame_for_which_its_lane_has_no_room_is_refused_and_counted() {
     let limits = Limits {
