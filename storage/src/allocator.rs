@@ -12,7 +12,8 @@ use synod_engine::ids::{ClusterId, ReplicaId};
 use crate::buffer::{AlignedBuffer, HUGE_PAGE_BYTES};
 use crate::disk::{Disk, OpenMode};
 use crate::format::{PAGE, SegmentHeader, SegmentIdentity, Sequence};
-use crate::retries::{is_full, is_passing};
+use crate::operator_log::OperatorLog;
+use crate::retries::{Retries, is_full, is_passing};
 
 /// The number of zeros written at once. It is small, so that a group does not have to wait long behind them.
 const ZERO_BYTES: usize = 256 << 10;
@@ -137,13 +138,16 @@ pub struct SegmentAllocator<D: Disk> {
     /// Whether the event loop uses the same real disk, which is then left idle from time to time. Without a background
     /// thread there is nothing to make room for, and a simulation has no clock.
     pub throttled: bool,
+    /// They tell of a job that can't be put off and is being repeated, since that has no outcome until it succeeds.
+    pub retries: Retries,
+    pub log: OperatorLog,
 }
 
 impl<D: Disk> SegmentAllocator<D> {
     pub fn run(&mut self, job: Job) -> Outcome<D::File> {
         match job {
             Job::Renew(sequence) => {
-                match self.until_it_passes(|allocator| allocator.renew(sequence)) {
+                match self.until_it_passes(job, |allocator| allocator.renew(sequence)) {
                     Ok(prepared) => Outcome::Prepared(prepared),
                     Err(error) => Outcome::Failed(self.told(job, &error)),
                 }
@@ -160,7 +164,7 @@ impl<D: Disk> SegmentAllocator<D> {
                 }
             },
             Job::Recycle(sequence) => {
-                match self.until_it_passes(|allocator| allocator.recycle(sequence)) {
+                match self.until_it_passes(job, |allocator| allocator.recycle(sequence)) {
                     Ok(dropped) => Outcome::Dropped(dropped),
                     Err(error) => Outcome::Failed(self.told(job, &error)),
                 }
@@ -172,9 +176,10 @@ impl<D: Disk> SegmentAllocator<D> {
     /// from the beginning.
     fn until_it_passes<T>(
         &mut self,
+        job: Job,
         mut attempt: impl FnMut(&mut Self) -> io::Result<T>,
     ) -> io::Result<T> {
-        let mut tries = 0;
+        let (mut tries, mut waits_for_room) = (0, false);
         loop {
             // Without a background thread, nothing changes while this waits.
             let tries_left = self.throttled || tries < TRIES_IN_PLACE_MAX;
@@ -185,9 +190,21 @@ impl<D: Disk> SegmentAllocator<D> {
                         && tries_left
                         && !self.hints.stop.load(Ordering::Relaxed) =>
                 {
+                    if tries == 1 {
+                        let what = self.told(job, &error);
+                        self.log.add(format!(
+                            "{what}; no further segment is prepared until this succeeds"
+                        ));
+                    }
+                    if is_full(&error) {
+                        self.retries.note_full(&mut waits_for_room);
+                    }
                     self.rest();
                 }
-                done => return done,
+                done => {
+                    self.retries.note_room(&mut waits_for_room);
+                    return done;
+                }
             }
         }
     }
@@ -439,6 +456,8 @@ mod tests {
                 ready_files_max: 1,
                 hints,
                 throttled: false,
+                retries: Retries::default(),
+                log: OperatorLog::default(),
             };
             let prepared = allocator.prepare().expect("there is room");
             assert_eq!(prepared.origin, origin);

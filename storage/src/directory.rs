@@ -12,6 +12,8 @@ use crate::format::{
     GROUPS_AT, HeaderError, IDENTITY_FILE, IDENTITY_TEMPORARY, Identity, Sequence,
     TEMPORARY_SUFFIX, VERSION, mix,
 };
+use crate::operator_log::OperatorLog;
+use crate::retries::Retries;
 use crate::snapshot;
 
 /// Initialises an empty directory for a founding member. Fails if the directory contains parts of a WAL.
@@ -77,6 +79,8 @@ fn found<D: Disk>(
         ready_files_max: 0,
         hints: Hints::default(),
         throttled: false,
+        retries: Retries::default(),
+        log: OperatorLog::default(),
     };
     allocator.prepare().map_err(|trouble| match trouble {
         PrepareError::NoRoom(source) | PrepareError::Failed(source) => OpenError::Io {

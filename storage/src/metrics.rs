@@ -36,7 +36,7 @@ synod_engine::define_metrics! {
     WAL_WRITE_RETRIES: Counter, Times;
     /// Writes to the log that wrote only a part and were continued.
     WAL_SHORT_WRITES: Counter, Times;
-    /// Attempts to prepare a segment that found the disk full.
+    /// Attempts to prepare or recycle a segment that found the disk full.
     WAL_DISK_FULL_TRIES: Counter, Times;
     /// Attempts to prepare a segment for which the process had no file handle left.
     WAL_NO_FILE_HANDLE_TRIES: Counter, Times;

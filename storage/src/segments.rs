@@ -15,6 +15,7 @@ use crate::format::{GROUPS_AT, Identity, SegmentIdentity, Sequence, mix};
 use crate::metrics;
 use crate::operator_log::OperatorLog;
 use crate::recovery::RecoveredLog;
+use crate::retries::Retries;
 use crate::signal::Signal;
 use crate::worker::Worker;
 
@@ -31,8 +32,10 @@ pub struct Segments<D: Disk> {
     prepared: VecDeque<Prepared<D::File>>,
     /// The number of segments that the allocator has been asked to prepare.
     preparing: usize,
-    /// The last attempt to prepare a segment found no space.
-    full: bool,
+    /// What the last attempt to prepare a segment has lacked.
+    shortage: Option<Shortage>,
+    /// Of the allocator's jobs that it repeats by itself.
+    retries: Retries,
     allocator: Worker<Job, Outcome<D::File>>,
     allocator_jobs: usize,
     hints: Hints,
@@ -44,6 +47,12 @@ pub struct Segments<D: Disk> {
     waiting: bool,
     log: OperatorLog,
     counts: Counts,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shortage {
+    Room,
+    FileHandles,
 }
 
 #[derive(Default)]
@@ -85,7 +94,7 @@ impl<D: Disk> Segments<D> {
         recovered: &RecoveredLog,
         log: OperatorLog,
     ) -> io::Result<Segments<D>> {
-        let hints = Hints::default();
+        let (hints, retries) = (Hints::default(), Retries::default());
         let mut allocator = SegmentAllocator {
             disk,
             cluster: identity.cluster,
@@ -97,6 +106,8 @@ impl<D: Disk> Segments<D> {
             ready_files_max: options.segments_recycled_max,
             hints: hints.clone(),
             throttled: signal.is_some(),
+            retries: retries.clone(),
+            log: log.clone(),
         };
         let used = &recovered.segments;
         let mut segments = Segments {
@@ -106,7 +117,8 @@ impl<D: Disk> Segments<D> {
             preceding_end: used.last().map_or(0, |segment| segment.end),
             prepared: VecDeque::new(),
             preparing: 0,
-            full: false,
+            shortage: None,
+            retries,
             allocator: Worker::new(
                 "wal-keeper",
                 ALLOCATOR_JOBS_MAX,
@@ -167,7 +179,8 @@ impl<D: Disk> Segments<D> {
     pub fn begin(&mut self, slot_max: Slot) -> bool {
         // The last prepared segment on a full disk is reserved for the next start, which cannot continue in the
         // current one.
-        let reserved = match self.full && self.active.is_some() {
+        let is_short = self.shortage.is_some() || self.retries.is_full();
+        let reserved = match is_short && self.active.is_some() {
             true => SEGMENTS_RESERVED,
             false => 0,
         };
@@ -248,8 +261,7 @@ impl<D: Disk> Segments<D> {
         }
         self.preparing -= 1;
         self.prepared.push_back(prepared);
-        if self.full {
-            self.full = false;
+        if self.shortage.take().is_some() {
             self.log.add("there is room for segments again".to_string());
         }
     }
@@ -260,8 +272,12 @@ impl<D: Disk> Segments<D> {
         self.preparing -= 1;
         self.counts.refused_for_room += u64::from(full);
         self.counts.refused_for_handles += u64::from(!full);
-        if !self.full {
-            self.full = true;
+        let shortage = if full {
+            Shortage::Room
+        } else {
+            Shortage::FileHandles
+        };
+        if self.shortage.replace(shortage).is_none() {
             self.log.add(format!(
                 "{what}; the log goes on with the {} segments that are prepared ({SEGMENTS_RESERVED} stays in reserve \
                  for a restart), then waits until there is room",
@@ -304,9 +320,10 @@ impl<D: Disk> Segments<D> {
         self.allocator.start(job);
     }
 
-    /// Whether the last attempt to prepare a segment found no space.
+    /// Whether the allocator waits for space. While enough segments are ready it does not try again, so it would not notice any.
     pub fn is_full(&self) -> bool {
-        self.full
+        let is_trying = self.prepared.len() < self.ready_wanted;
+        (is_trying && self.shortage == Some(Shortage::Room)) || self.retries.is_full()
     }
 
     pub fn report_metrics(&self, report: &mut Report<'_>) {
@@ -320,7 +337,8 @@ impl<D: Disk> Segments<D> {
         report(metrics::WAL_SEGMENTS_LIVE, self.live.len() as u64);
         report(metrics::WAL_SEGMENTS_READY, self.prepared.len() as u64);
         report(metrics::WAL_WAITS_FOR_SEGMENT, counts.waits);
-        report(metrics::WAL_DISK_FULL_TRIES, counts.refused_for_room);
+        let full_tries = counts.refused_for_room + self.retries.full_tries();
+        report(metrics::WAL_DISK_FULL_TRIES, full_tries);
         report(
             metrics::WAL_NO_FILE_HANDLE_TRIES,
             counts.refused_for_handles,
@@ -335,92 +353,4 @@ impl<D: Disk> Drop for Segments<D> {
 }
 
 #[cfg(test)]
-mod tests {
-    use synod_engine::ids::{ClusterId, ReplicaId};
-
-    use super::*;
-    use crate::directory::{initialise, read_identity};
-    use crate::memory::MemoryDisk;
-    use crate::recovery::recover;
-
-    fn opened() -> Segments<MemoryDisk> {
-        let options = Options {
-            cluster: ClusterId(1),
-            replica: ReplicaId(2),
-            machine: synod_engine::ids::MachineName::NONE,
-            segment_bytes: 16 << 10,
-            segments_ready: 2,
-            segments_at_start: 0,
-            segments_recycled_max: 6,
-            writes_in_flight_max: 1,
-            pending_bytes_max: crate::config::PENDING_BYTES_MAX_DEFAULT,
-            seed: 7,
-        };
-        let disk = MemoryDisk::new();
-        initialise(&disk, &options).unwrap();
-        let identity = read_identity(&disk).unwrap();
-        let recovered = recover(&disk, &identity, Slot::ZERO, &mut |_| {}).unwrap();
-        Segments::new(
-            disk,
-            None,
-            &options,
-            &identity,
-            &recovered,
-            OperatorLog::default(),
-        )
-        .unwrap()
-    }
-
-    #[test]
-    fn the_keeper_is_told_what_the_log_does_and_when_to_stop() {
-        let mut segments = opened();
-        let hints = segments.hints.clone();
-        let waiting = |hints: &Hints| hints.waiting.load(Ordering::Relaxed);
-        assert!(!segments.begin(Slot::ZERO));
-        assert!(!waiting(&hints), "nothing is written before the first one");
-        segments.collect().unwrap();
-        while segments.begin(Slot::ZERO) {}
-        assert!(waiting(&hints));
-        segments.advance(4096, Slot(1));
-        assert_eq!(hints.written.load(Ordering::Relaxed), 4096);
-        segments.collect().unwrap();
-        assert!(segments.begin(Slot(1)));
-        assert!(!waiting(&hints) && !hints.stop.load(Ordering::Relaxed));
-        drop(segments);
-        assert!(hints.stop.load(Ordering::Relaxed));
-    }
-
-    #[test]
-    fn a_reader_knows_at_once_what_a_trim_dropped() {
-        let mut segments = opened();
-        let live_from = segments.live_from();
-        for slot in 1..=4 {
-            segments.collect().unwrap();
-            assert!(segments.begin(Slot(slot)));
-        }
-        assert_eq!(segments.active_sequence(), Sequence(4));
-        assert!(segments.recycle(Slot(3), Sequence(4)));
-        assert_eq!(live_from.load(Ordering::Acquire), 3);
-        assert!(!segments.recycle(Slot(3), Sequence(4)));
-        assert!(segments.recycle(Slot(9), Sequence(4)), "but not the newest");
-        assert_eq!(live_from.load(Ordering::Acquire), 4);
-    }
-
-    #[test]
-    fn the_keepers_queue_never_overflows() {
-        let mut segments = opened();
-        for slot in 1..=300 {
-            segments.collect().unwrap();
-            assert!(segments.begin(Slot(slot)));
-        }
-        segments.collect().unwrap();
-        assert!(segments.recycle(Slot(301), Sequence(300)));
-        assert_eq!(segments.allocator_jobs, ALLOCATOR_JOBS_MAX);
-        assert!(segments.begin(Slot(301)));
-        assert_eq!(segments.allocator_jobs, ALLOCATOR_JOBS_MAX);
-        assert!(!segments.recycle(Slot(301), Sequence(301)));
-        assert_eq!((segments.prepared.len(), segments.preparing), (1, 0));
-        segments.collect().unwrap();
-        assert_eq!((segments.prepared.len(), segments.preparing), (1, 1));
-    }
-}
+mod tests;
