@@ -33,6 +33,7 @@ impl BlockingWriter {
         let mut batches = Batches {
             disk,
             failed: false,
+            transient_max: TRANSIENT_MAX,
             retries: retries.clone(),
             stop: stop.clone(),
             tell: Box::new(move || told.notify()),
@@ -82,6 +83,8 @@ impl Drop for BlockingWriter {
 struct Batches<D> {
     disk: D,
     failed: bool,
+    /// How long a temporary problem may last.
+    transient_max: Duration,
     retries: Retries,
     stop: Arc<AtomicBool>,
     /// Wakes the event loop while a batch is waiting, so that the operator is told.
@@ -120,16 +123,21 @@ impl<D: Disk> Batches<D> {
     where
         D::File: SameFile,
     {
-        let started = Instant::now();
+        let mut troubled_since = None;
         let mut waits = false;
         loop {
             let pause = match self.attempt(batch) {
                 Err(error) if is_full(&error) => {
+                    troubled_since = None;
                     self.retries.note_full(&mut waits);
                     (self.tell)();
                     FULL_PAUSE
                 }
-                Err(error) if is_transient(&error) && started.elapsed() < TRANSIENT_MAX => {
+                Err(error)
+                    if is_transient(&error)
+                        && troubled_since.get_or_insert_with(Instant::now).elapsed()
+                            < self.transient_max =>
+                {
                     self.retries.note_transient();
                     TRANSIENT_PAUSE
                 }
@@ -212,6 +220,7 @@ mod tests {
         let mut batches = Batches {
             disk: disk.clone(),
             failed: false,
+            transient_max: FULL_PAUSE,
             retries: retries.clone(),
             stop: Arc::default(),
             tell: Box::new(|| {}),
@@ -251,6 +260,12 @@ mod tests {
             let found = after_crash.contents("segment");
             assert!((0..3).all(|i| found[i * 4096..][..4096] == [i as u8; 4096]));
         }
+    }
+
+    #[test]
+    fn a_wait_for_room_does_not_use_up_the_patience_for_a_temporary_problem() {
+        let (_, outcomes, _) = written(&[Fault::Full, Fault::Full, Fault::Transient]);
+        assert_eq!(outcomes, [true; 3]);
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub enum Fault {
     Io,
     /// The disk is full.
     Full,
+    /// The kernel is short of memory for a moment.
+    Transient,
     /// Only this many bytes are written.
     Short(usize),
 }
@@ -249,6 +251,7 @@ impl State {
             Fault::None => Ok(()),
             Fault::Io => Err(io::Error::from_raw_os_error(libc::EIO)),
             Fault::Full => Err(io::Error::from_raw_os_error(libc::ENOSPC)),
+            Fault::Transient => Err(io::Error::from_raw_os_error(libc::ENOMEM)),
             Fault::Short(arrived) => Err(io::Error::new(
                 io::ErrorKind::WriteZero,
                 format!("short write of {arrived} of {bytes} bytes"),
