@@ -30,6 +30,8 @@ pub struct GroupWrite<F> {
 pub struct FinishedWrite {
     pub ticket: u64,
     pub outcome: io::Result<()>,
+    /// It had no sync of its own, but was covered by that of a later write.
+    pub shares_sync: bool,
 }
 
 /// Durable writes in the background. No call blocks.

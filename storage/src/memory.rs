@@ -112,6 +112,7 @@ impl MemoryBackend {
         self.written.push_back(FinishedWrite {
             ticket: write.ticket,
             outcome,
+            shares_sync: false,
         });
         self.buffers.push(write.buffer);
     }

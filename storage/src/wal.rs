@@ -93,6 +93,8 @@ struct Counts {
     records: u64,
     bytes: u64,
     waits_for_depth: u64,
+    /// The last record that is counted there, however often the WAL is polled.
+    waited: Lsn,
     reads: u64,
     reads_refused: u64,
     reads_damaged: u64,
@@ -121,7 +123,9 @@ impl<B: Backend> WalCore<B> {
             let deep = self.in_flight.len() >= self.writes_in_flight_max
                 || self.in_flight_bytes >= IN_FLIGHT_BYTES_MAX;
             if deep {
-                self.counts.waits_for_depth += 1;
+                let has_grown =
+                    std::mem::replace(&mut self.counts.waited, self.appended) < self.appended;
+                self.counts.waits_for_depth += u64::from(has_grown);
                 break;
             }
             if !self.has_room() {
@@ -243,7 +247,7 @@ impl<B: Backend> WalCore<B> {
                     assert!(!group.done, "a write ended twice");
                     group.done = true;
                     self.in_flight_bytes -= group.bytes;
-                    self.counts.syncs += 1;
+                    self.counts.syncs += u64::from(!written.shares_sync);
                 }
                 Err(error) => {
                     let name = group.sequence.segment_name();

@@ -102,6 +102,8 @@ fn waits_for_depth_and_reads_are_counted() {
     for slot in 1..=6 {
         history.append(&mut wal, accepted(slot, 100));
         wal.submit();
+        // A replica that stays awake asks all the time.
+        (0..10).for_each(|_| _ = wal.durable());
     }
     assert_eq!(
         counter(&wal, metrics::WAL_WAITS_FOR_DEPTH),

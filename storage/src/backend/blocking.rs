@@ -106,13 +106,24 @@ impl<D: Disk> Batches<D> {
             false => self.until_durable(batch),
         };
         self.failed |= outcome.is_err();
-        for write in batch.drain(..) {
+        let mut writes = batch.drain(..).peekable();
+        while let Some(write) = writes.next() {
+            let shares_sync = writes
+                .peek()
+                .is_some_and(|next| next.file.is_same(&write.file));
             let outcome = match &outcome {
                 Ok(()) => Ok(()),
                 Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
             };
             let ticket = write.ticket;
-            done((FinishedWrite { ticket, outcome }, write.buffer));
+            done((
+                FinishedWrite {
+                    ticket,
+                    outcome,
+                    shares_sync,
+                },
+                write.buffer,
+            ));
         }
     }
 
@@ -237,12 +248,15 @@ mod tests {
         };
         disk.inject(faults);
         let mut outcomes = Vec::new();
+        let mut syncs = 0;
         for batch in [vec![group(0), group(1)], vec![group(2)]] {
             let mut batch = batch;
             batches.write(&mut batch, &mut |(written, _)| {
                 outcomes.push(written.outcome.is_ok());
+                syncs += u64::from(!written.shares_sync);
             });
         }
+        assert_eq!(syncs, 2, "one for each batch");
         (disk, outcomes, retries)
     }
 

@@ -261,7 +261,11 @@ impl UringWriter {
                 let InFlightWrite { write, .. } = place.expect("it was judged");
                 let ticket = write.ticket;
                 self.buffers.push_back(write.buffer);
-                return Some(FinishedWrite { ticket, outcome });
+                return Some(FinishedWrite {
+                    ticket,
+                    outcome,
+                    shares_sync: false,
+                });
             }
         }
     }
