@@ -146,7 +146,9 @@ impl Replica {
             return;
         }
         self.learn_from_leader(now, ballot, commit_index, out);
-        if !self.is_downloading(now)
+        // It may just have learned that it was removed.
+        if self.config.voters.contains(self.config.replica)
+            && !self.is_downloading(now)
             && !self.disk_is_stalled(now)
             && self.election.quorum_connected(now, &self.config)
         {

@@ -180,6 +180,9 @@ impl Replica {
             leader.follow_voters(&self.config);
             leader.confirmations.void_lease();
         }
+        if self.hands_over_to().is_some_and(|to| !voters.contains(to)) {
+            self.abandon_handover();
+        }
         if !voters.contains(self.config.replica) && !matches!(self.role, Role::Follower) {
             self.step_down(now, LeaderEnd::Removed);
         }

@@ -1,6 +1,7 @@
 //! Handing leadership over: what the old leader, its successor and the acceptors do.
 
 use synod_engine::config::Config;
+use synod_engine::entry::VoterChange;
 use synod_engine::ids::{Ballot, ReplicaId, Slot};
 use synod_engine::message::{HeartbeatRole, Message, Prepare, TakeOver, Value};
 use synod_engine::metrics;
@@ -294,4 +295,22 @@ fn a_leader_gives_way_to_the_preferred_one_after_a_while() {
     assert_eq!(tick(10_300), 1);
     assert_eq!(tick(19_900), 1);
     assert_eq!(tick(20_000), 2);
+}
+
+#[test]
+fn a_leader_goes_on_if_its_successor_is_removed_meanwhile() {
+    let (mut one, own) = followed(config(3));
+    one.step(Input::Change(VoterChange::Remove(ReplicaId(3))));
+    one.step(Input::HandOver(ReplicaId(3)));
+    let no_op = accept(own, 3, 2, Value::new());
+    assert_eq!(one.receive(3, accepted(own, 2)), [to(&[2], no_op)]);
+    assert!(one.replica.serves());
+}
+
+#[test]
+fn a_successor_that_learns_of_its_removal_does_not_stand() {
+    let (mut one, leader) = follower();
+    one.receive(2, accept(leader, 2, 1, VoterChange::Remove(ME).encode()));
+    one.receive(2, take_over(leader, 2));
+    assert_eq!(one.count(metrics::ELECTIONS), 0);
 }
