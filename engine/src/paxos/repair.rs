@@ -155,6 +155,10 @@ impl Repair {
         !std::mem::replace(&mut self.reading, true)
     }
 
+    pub fn is_reading(&self) -> bool {
+        self.reading
+    }
+
     pub fn read_ended(&mut self) {
         self.reading = false;
     }

@@ -8,6 +8,7 @@ use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart}
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
 use crate::paxos::download::{Download, PartVerdict, part_ns};
+use crate::paxos::repair::Repair;
 
 use super::{Replica, Role};
 
@@ -206,6 +207,8 @@ impl Replica {
     pub(super) fn catch_up_deadline(&self) -> Option<Time> {
         match &self.download {
             Some(download) => Some(download.deadline(download.retry_ns(&self.config))),
+            // The end of that read continues the repair.
+            None if self.repair.as_ref().is_some_and(Repair::is_reading) => None,
             None => {
                 let impatient_at = self.learner.impatient_at(self.config.timers.retransmit_ns);
                 impatient_at.map(|at| at.max(self.fetches.deadline()))

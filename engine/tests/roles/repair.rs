@@ -87,6 +87,7 @@ fn what_is_missing_is_fetched_and_the_rest_read_back() {
     // One question at a time.
     one.at(600).tick();
     assert_eq!(one.reads.len(), 1);
+    assert!(one.replica.deadline().0 > one.now, "it sleeps meanwhile");
     assert!(!one.replica.may_promise());
     recall(&mut one, 3, &["c", "d"]);
     let values: Vec<_> = ["a", "b", "c", "d"].map(value).into();
