@@ -184,6 +184,9 @@ impl Leader {
                 self.peers.push(Peer::new(replica));
             }
         }
+        if let Some(thrift) = &mut self.thrift {
+            thrift.on_new_voters();
+        }
     }
 
     fn window_bytes(&self, config: &Config) -> usize {

@@ -93,6 +93,11 @@ impl Thrift {
         }
     }
 
+    /// Those who chose the last value may not be a quorum of the new voters.
+    pub fn on_new_voters(&mut self) {
+        self.prompt = None;
+    }
+
     /// Everybody may be sent everything that has been proposed.
     pub fn release(&mut self, now: Time) {
         if let Some(withheld) = self.withheld.take() {

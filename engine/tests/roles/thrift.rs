@@ -1,5 +1,6 @@
 //! A leader sends values at once only to the followers that a quorum needs.
 
+use synod_engine::entry::VoterChange;
 use synod_engine::ids::{Ballot, ReplicaId, Time};
 use synod_engine::message::{HeartbeatRole, Message, ReadQuestion};
 use synod_engine::metrics;
@@ -148,4 +149,11 @@ fn whoever_waits_for_the_other_follower_does_not_wait_for_the_interval() {
         assert_eq!(propose(&mut one, 1_000), [(2, 3)]);
         assert_eq!(values(one.step(input)), [(3, 3)]);
     }
+}
+
+#[test]
+fn after_a_change_of_voters_the_next_value_goes_to_all_of_them() {
+    let (mut one, own) = thrifty(500);
+    one.step(Input::Change(VoterChange::Remove(ReplicaId(2))));
+    assert_eq!(accept(&mut one, 1_000, (2, own), 3), [(3, 3), (3, 4)]);
 }
