@@ -301,10 +301,12 @@ impl Election {
         both_ways.count() + usize::from(of.contains(config.replica))
     }
 
-    /// Whether any replica that is heard leads, or hears a leader, at `promised` or above.
+    /// Whether any replica that is heard leads, or hears a leader, at `promised` or above. Those that still follow this replica have yet to
+    /// notice that it has stepped down, and would answer nobody else.
     fn vetoed(&self, now: Time, config: &Config, promised: Ballot) -> bool {
+        let is_other = |ballot: Ballot| ballot >= promised && ballot.replica != config.replica;
         let mut heard = self.present(now, config);
-        heard.any(|(_, heartbeat)| heartbeat.ballot >= promised && knows_leader(heartbeat.role))
+        heard.any(|(_, heartbeat)| is_other(heartbeat.ballot) && knows_leader(heartbeat.role))
     }
 
     /// Whether to become a candidate now. If it is time but there is a reason not to, the next check is one heartbeat
@@ -352,6 +354,11 @@ impl Election {
             }
             _ => self.heartbeat_at,
         }
+    }
+
+    /// The others need to know something that should not wait for the next heartbeat.
+    pub fn hasten_heartbeat(&mut self, now: Time) {
+        self.heartbeat_at = now;
     }
 
     pub fn heartbeat_sent(&mut self, now: Time, role: HeartbeatRole, config: &Config) {
@@ -472,28 +479,4 @@ fn silence_ns(config: &Config) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn campaign_at(replica: u8, attempts: u32) -> u64 {
-        let config = Config::new(ReplicaId(replica), 3, 42);
-        let mut election = Election::new(&config, Time(0));
-        for _ in 0..attempts {
-            election.campaign_begun();
-        }
-        election.back_off(Time(0), &config);
-        election.campaign_at.0
-    }
-
-    #[test]
-    fn trap_9_back_off_differs_between_replicas_and_widens_with_failures() {
-        assert_ne!(campaign_at(1, 1), campaign_at(2, 1));
-        assert_ne!(campaign_at(2, 1), campaign_at(3, 1));
-        let widest = |attempts| (1..=15).map(|replica| campaign_at(replica, attempts)).max();
-        assert!(widest(5) > widest(0));
-        // Bounded, so that a long partition does not keep a replica away forever.
-        assert!(
-            widest(1_000) <= Some(Config::new(ReplicaId(1), 3, 0).timers.election_jitter_ns << 5)
-        );
-    }
-}
+mod tests;

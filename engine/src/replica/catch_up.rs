@@ -1,7 +1,7 @@
 //! Catching up with chosen slots from peers that hold them.
 
 use crate::ids::{Slot, Time};
-use crate::message::{Chosen, Fetch, Message, Record, Value, unpinned};
+use crate::message::{Chosen, Fetch, HeartbeatRole, Message, Record, Value, unpinned};
 use crate::output::Output;
 use crate::paxos::fetches::FetchRange;
 
@@ -30,6 +30,11 @@ impl Replica {
         }
         if commit_index > before {
             self.continue_phase1(now, out);
+            // A new leader may be waiting to learn where the stream for this replica can begin.
+            let has_caught_up = commit_index >= self.learner.known();
+            if has_caught_up && self.heartbeat_role(now) == HeartbeatRole::Leaderless {
+                self.election.hasten_heartbeat(now);
+            }
         }
     }
 

@@ -40,6 +40,10 @@ impl Replica {
                 let lsn = self.persist.append(now, Record::Promised { ballot }, out);
                 self.acceptor.hold_promise(from, lsn);
                 self.election.defer_campaign(now, &self.config);
+                // A leader streams only what it has in memory, and a follower keeps little there.
+                if prepare.commit_index > self.slots.commit_index() {
+                    self.fetch_if_behind(now, 0, prepare.commit_index, out);
+                }
             }
             PrepareVerdict::Repeat => {
                 if !self.acceptor.holds_promise_to(from) && !self.acceptor.is_promise_under_way(now)

@@ -15,6 +15,7 @@ mod doubles;
 mod driver;
 mod early_answers;
 mod election;
+mod failover;
 mod fetches;
 mod flow;
 mod follower_reads;
