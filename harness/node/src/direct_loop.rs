@@ -135,8 +135,15 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
     fn spin(&mut self, mut spinning: Spinning) -> bool {
         loop {
             let has_news = self.node.has_news();
-            if has_news || self.node.has_datagrams() || !spinning.goes_on() {
-                return has_news && self.node.awaits_disk();
+            let is_awaited = has_news && self.node.awaits_disk();
+            // Without busy polling, a leader that has written sleeps until the others have.
+            let is_done = if spinning.is_busy_poll() {
+                is_awaited
+            } else {
+                has_news
+            };
+            if is_done || self.node.has_datagrams() || !spinning.goes_on() {
+                return is_awaited;
             }
         }
     }
@@ -360,6 +367,17 @@ mod tests {
             .start(Time(0), Time(1_000))
             .expect("it was active");
         assert!(!turning.spin(spinning));
+    }
+
+    #[test]
+    fn such_news_does_not_end_busy_polling() {
+        let budget = Duration::from_millis(5);
+        let (mut turning, _) = counting(3, false, budget);
+        let (mut polling, began) = (IdleSpin::new(budget, true), Instant::now());
+        polling.note(Time(0), &[]);
+        let spinning = polling.start(Time(0), Time(u64::MAX));
+        assert!(!turning.spin(spinning.expect("it was active")));
+        assert!(began.elapsed() >= budget);
     }
 
     #[test]

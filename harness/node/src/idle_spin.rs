@@ -83,6 +83,10 @@ pub struct Spinning {
 }
 
 impl Spinning {
+    pub fn is_busy_poll(&self) -> bool {
+        self.busy_poll
+    }
+
     /// Offers the core to others. False once the budget is used up or, without busy polling, one of them took it.
     pub fn goes_on(&mut self) -> bool {
         let before = Instant::now();
