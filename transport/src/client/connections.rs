@@ -1,5 +1,6 @@
 //! The connections that some clients share, with a task for each replica that connects to it when it is sought.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -150,13 +151,23 @@ impl Diallers {
         }
     }
 
-    /// Connects to replicas that are added to the cluster, until it is dropped.
+    /// Connects to replicas that are added to the cluster, wherever they move, until it is dropped.
     async fn follow_members(self) {
-        let (mut learned, mut tasks) = (self.clients.learned(), JoinSet::new());
+        let mut learned = self.clients.learned();
+        let mut dialled: BTreeMap<ReplicaId, (Address, JoinSet<()>)> = BTreeMap::new();
         loop {
-            let new = learned.borrow_and_update()[tasks.len()..].to_vec();
-            for (replica, address) in new {
-                tasks.spawn(self.to(replica, &address).keep_connected());
+            let all = learned.borrow_and_update().clone();
+            for (replica, address) in all {
+                if let Some((before, task)) = dialled.get_mut(&replica) {
+                    if *before == address {
+                        continue;
+                    }
+                    task.shutdown().await;
+                    self.clients.left(replica);
+                }
+                let mut task = JoinSet::new();
+                task.spawn(self.to(replica, &address).keep_connected());
+                dialled.insert(replica, (address, task));
             }
             let changed = learned.changed().await;
             changed.expect("the clients exist as long as their tasks");

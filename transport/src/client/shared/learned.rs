@@ -9,7 +9,7 @@ use super::{Core, Shared};
 use crate::address::Address;
 
 impl Shared {
-    /// Every replica that was learned of so far, with its address.
+    /// Every replica that was learned of so far, with its latest address.
     pub fn learned(&self) -> watch::Receiver<Vec<(ReplicaId, Address)>> {
         self.lock().learned.subscribe()
     }
@@ -38,13 +38,25 @@ impl Core {
 
     /// Returns whether this is news.
     fn learn(&mut self, replica: ReplicaId, address: &Address) -> bool {
-        if std::mem::replace(&mut self.replica(replica).configured, true) {
+        let learned = self
+            .learned
+            .borrow()
+            .iter()
+            .position(|(id, _)| *id == replica);
+        let is_known = std::mem::replace(&mut self.replica(replica).configured, true);
+        let is_news = self.learned.send_if_modified(|all| match learned {
+            Some(at) => std::mem::replace(&mut all[at].1, address.clone()) != *address,
+            None if is_known => false,
+            None => {
+                all.push((replica, address.clone()));
+                true
+            }
+        });
+        if !is_news {
             return false;
         }
         self.search.learn(replica);
         self.each(|member| member.session.learn(replica));
-        self.learned
-            .send_modify(|learned| learned.push((replica, address.clone())));
         self.seek();
         true
     }
