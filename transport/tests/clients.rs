@@ -2,6 +2,7 @@
 
 mod dropped;
 mod learned;
+mod orders;
 mod sought;
 
 use std::collections::HashMap;
@@ -15,7 +16,7 @@ use synod_engine::metrics::{Kind, Reading};
 use synod_engine::reply::{RepliesFrame, Scratch};
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::wire::client::{
-    ClientMessage, Reason, Refused, ReplicaStatus, Request, ServerMessage,
+    ClientMessage, Reason, Refused, ReplicaStatus, Request, ServerMessage, TransferRefusal,
 };
 use synod_transport::metrics;
 use synod_transport::{Client, ClientError, Limits};
@@ -128,9 +129,11 @@ impl Echo {
             ClientMessage::Request(request) => self.request(&request),
             ClientMessage::Attach { .. }
             | ClientMessage::Queries(_)
-            | ClientMessage::Transfer(_)
             | ClientMessage::Members(_)
             | ClientMessage::Snapshot => return,
+            ClientMessage::Transfer(transfer) => {
+                ServerMessage::TransferReply(transfer.to.ok_or(TransferRefusal::Nobody)).encode()
+            }
             ClientMessage::AskHeld { session, end } => {
                 let slot = Slot::ZERO;
                 ServerMessage::Held { session, end, slot }.encode()

@@ -43,6 +43,8 @@ pub struct Shared {
     start: Instant,
     /// Wakes the task that drives the connections.
     orders: Arc<Orders>,
+    /// Held from an order to a replica until its answer, which does not say what it answers.
+    pub order_turn: tokio::sync::Mutex<()>,
 }
 
 pub struct Core {
@@ -103,6 +105,7 @@ impl Shared {
             }),
             start: Instant::now(),
             orders,
+            order_turn: tokio::sync::Mutex::default(),
         }
     }
 
@@ -418,37 +421,23 @@ impl Core {
         has_room
     }
 
+    /// The same for a message that belongs to no session.
+    pub fn say(&mut self, to: ReplicaId, message: &ClientMessage) -> bool {
+        let (head, body) = (message.encode(), Bytes::new());
+        self.push(to, &Frame { head, body })
+    }
+
     /// Requests the status of a replica. Returns `None` if it is not connected yet.
     pub fn ask_status(&mut self, replica: ReplicaId) -> Option<oneshot::Receiver<ReplicaStatus>> {
         let state = self.replica(replica);
         state.status.retain(|waiting| !waiting.is_closed());
-        if state.status.is_empty() {
-            let head = ClientMessage::Status.encode();
-            let body = Bytes::new();
-            if !self.push(replica, &Frame { head, body }) {
-                self.search.ask(replica);
-                self.seek();
-                return None;
-            }
-        }
-        let (sender, receiver) = oneshot::channel();
-        self.replica(replica).status.push(sender);
-        Some(receiver)
-    }
-
-    /// Gives a replica an order, one at a time. Returns `None` if it is not connected.
-    pub fn order(
-        &mut self,
-        leader: ReplicaId,
-        order: &ClientMessage,
-    ) -> Option<oneshot::Receiver<ServerMessage>> {
-        let head = order.encode();
-        let body = Bytes::new();
-        if !self.push(leader, &Frame { head, body }) {
+        if state.status.is_empty() && !self.say(replica, &ClientMessage::Status) {
+            self.search.ask(replica);
+            self.seek();
             return None;
         }
         let (sender, receiver) = oneshot::channel();
-        self.replica(leader).order = Some(sender);
+        self.replica(replica).status.push(sender);
         Some(receiver)
     }
 

@@ -2,7 +2,9 @@
 
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::client::{ClientMessage, ServerMessage, Transfer, TransferRefusal};
+use tokio::sync::oneshot;
 
+use super::shared::Core;
 use super::{Client, ClientError};
 
 impl Client {
@@ -28,11 +30,13 @@ impl Client {
         // There is no answer to wait for.
         let asked = self
             .shared()
-            .change(|core| core.order(replica, &ClientMessage::Snapshot));
-        asked.map(drop).ok_or_else(|| ClientError::NotConnected {
-            replica,
-            detail: self.describe_failure(replica),
-        })
+            .change(|core| core.say(replica, &ClientMessage::Snapshot));
+        asked
+            .then_some(())
+            .ok_or_else(|| ClientError::NotConnected {
+                replica,
+                detail: self.describe_failure(replica),
+            })
     }
 
     /// Gives an order and waits for its answer, which is what `expected` makes of it.
@@ -42,6 +46,7 @@ impl Client {
         order: &ClientMessage,
         expected: impl FnOnce(ServerMessage) -> Option<T>,
     ) -> Result<T, ClientError> {
+        let _turn = self.shared().order_turn.lock().await;
         // Waits for a connection.
         self.status(leader).await?;
         let asked = self.shared().change(|core| core.order(leader, order));
@@ -54,6 +59,21 @@ impl Client {
         Err(ClientError::NotConnected {
             replica: leader,
             detail: self.describe_failure(leader),
+        })
+    }
+}
+
+impl Core {
+    /// Gives a replica an order. Returns `None` if it is not connected.
+    pub fn order(
+        &mut self,
+        leader: ReplicaId,
+        order: &ClientMessage,
+    ) -> Option<oneshot::Receiver<ServerMessage>> {
+        self.say(leader, order).then(|| {
+            let (sender, receiver) = oneshot::channel();
+            self.replica(leader).order = Some(sender);
+            receiver
         })
     }
 }
