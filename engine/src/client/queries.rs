@@ -13,6 +13,8 @@ pub struct PendingQueries {
     runs: Runs,
     /// The next query to send to the target.
     cursor: CommandNumber,
+    /// The last answer that came before those that precede it, as long as they are missing.
+    overtaker: Option<CommandNumber>,
     paused_until: Option<Time>,
     /// The last time that answers came back, or when sending started, or starts again.
     waiting_since: Time,
@@ -26,6 +28,7 @@ impl PendingQueries {
         PendingQueries {
             runs: Runs::new(first),
             cursor: first,
+            overtaker: None,
             paused_until: None,
             waiting_since: Time::default(),
             refused_since: None,
@@ -46,6 +49,7 @@ impl PendingQueries {
     /// Sends everything again, to whichever replica is now the target.
     pub fn restart(&mut self, now: Time) {
         self.cursor = self.runs.acknowledged();
+        self.overtaker = None;
         self.paused_until = None;
         self.waiting_since = now;
     }
@@ -78,7 +82,11 @@ impl PendingQueries {
             return None;
         }
         if answers.first > acknowledged {
-            self.cursor = acknowledged;
+            // Answers with rising numbers belong to one round of queries, and that is repeated only once.
+            let before = self.overtaker.replace(answers.first);
+            if before.is_none_or(|before| answers.first <= before) {
+                self.cursor = acknowledged;
+            }
             return None;
         }
         let seen = (acknowledged.0 - answers.first.0) as u32;
@@ -122,6 +130,7 @@ impl PendingQueries {
     fn forget(&mut self, end: CommandNumber) {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
+        self.overtaker.take_if(|number| *number < end);
     }
 
     /// When the next deadline or pause ends.
