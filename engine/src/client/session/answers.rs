@@ -116,6 +116,8 @@ impl Session {
                 let pause = (u64::from(retry_after_us) * 1_000).min(BUSY_NS_MAX);
                 self.paused_until = Some(now.plus(pause));
                 self.probing = false;
+                // Only an Attach is refused without the number of a command.
+                self.attach_due |= self.id().is_some() && refused.expected == CommandNumber(0);
                 // A refusal as busy shows that the replica is alive.
                 self.wait_from(now);
                 self.rewind(refused.expected);
