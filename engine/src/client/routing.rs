@@ -15,6 +15,8 @@ pub struct Routing {
     tried: ReplicaId,
     /// The replica that gets queries which any may answer, if it is connected.
     reader: ReplicaId,
+    /// Those whose ports are closed or that have left queries unanswered. Their connections last until QUIC gives them up, which takes seconds.
+    doubted: ReplicaSet,
 }
 
 impl Routing {
@@ -29,6 +31,7 @@ impl Routing {
             target: None,
             tried: ReplicaId(0),
             reader: replicas.iter().nth(nth).unwrap_or_default(),
+            doubted: ReplicaSet::EMPTY,
         }
     }
 
@@ -55,11 +58,39 @@ impl Routing {
     /// changed.
     pub fn connected(&mut self, replica: ReplicaId) -> bool {
         self.connected.insert(replica);
+        self.trust(replica);
         self.leader == Some(replica) && self.aim(Some(replica))
     }
 
     pub fn disconnected(&mut self, replica: ReplicaId) {
         self.connected.remove(replica);
+    }
+
+    /// It gets queries only if there is nobody else.
+    pub fn doubt(&mut self, replica: ReplicaId) {
+        self.doubted.insert(replica);
+    }
+
+    pub fn trust(&mut self, replica: ReplicaId) {
+        self.doubted.remove(replica);
+    }
+
+    pub fn trust_all(&mut self) {
+        self.doubted = ReplicaSet::EMPTY;
+    }
+
+    /// Those among which the reader is chosen.
+    fn readers(&self) -> ReplicaSet {
+        let trusted = self
+            .connected
+            .iter()
+            .filter(|each| !self.doubted.contains(*each));
+        let trusted: ReplicaSet = trusted.collect();
+        if trusted.is_empty() {
+            self.connected
+        } else {
+            trusted
+        }
     }
 
     /// Handles an announcement of the leader of `ballot`. Returns whether the target changed, or was elected again and has
@@ -124,14 +155,14 @@ impl Routing {
         self.reader().is_none() && !self.connected.is_empty()
     }
 
-    /// Whether the leader is the reader although another replica is connected.
+    /// Whether the leader is the reader although another replica could be.
     pub fn reads_from_leader(&self) -> bool {
-        self.leader == Some(self.reader) && self.connected.len() > 1
+        self.leader == Some(self.reader) && !self.readers().without(self.reader).is_empty()
     }
 
     /// Chooses the next connected replica that does not lead, or the leader if there is no other.
     pub fn next_reader(&mut self) {
-        let (connected, leader, before) = (self.connected, self.leader, self.reader);
+        let (connected, leader, before) = (self.readers(), self.leader, self.reader);
         let others = || {
             let others = connected.iter().filter(move |replica| *replica != before);
             others.filter(move |replica| leader != Some(*replica))

@@ -253,7 +253,7 @@ impl Session {
             self.probing = false;
             self.restart(now);
         }
-        self.spare_leader(now);
+        self.review_reader(now, replica);
     }
 
     /// The connection to this replica is gone. Frames sent over it may be lost.
@@ -280,7 +280,7 @@ impl Session {
             ServerMessage::Closed { session } => self.on_closed(session),
             ServerMessage::Held { session, end, .. } => self.on_held(session, end),
             ServerMessage::Refused(refused) => self.on_refused(now, from, &refused),
-            ServerMessage::Answers(answers) => self.on_answers(now, answers),
+            ServerMessage::Answers(answers) => self.on_answers(now, from, answers),
             ServerMessage::Unanswered(unanswered) => self.on_unanswered(now, from, &unanswered),
             // These do not concern the session.
             ServerMessage::StatusReply(_)

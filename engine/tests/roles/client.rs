@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use synod_engine::client::{Session, SessionConfig};
-use synod_engine::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
-use synod_engine::wire::client::{ReadMode, Reason, Refused, ServerMessage, Unanswered};
+use synod_engine::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Slot, Time};
+use synod_engine::wire::client::{Answers, ReadMode, Reason, Refused, ServerMessage, Unanswered};
 
 use super::ballot;
 
@@ -92,4 +92,141 @@ fn queries_that_a_minority_keeps_refusing_have_other_replicas_called_as_silence_
     });
     assert!(wishes.eq((0..=100).map(|nth| nth == 50 || nth == 100)));
     assert_eq!(client.counters().retries, 0, "nothing timed out");
+}
+
+fn leads(round: u64, replica: u8) -> ServerMessage {
+    ServerMessage::Leader {
+        ballot: ballot(round, replica),
+        leader: Some(ReplicaId(replica)),
+    }
+}
+
+fn answer(number: u64) -> ServerMessage {
+    ServerMessage::Answers(Answers {
+        token: TOKEN,
+        first: CommandNumber(number),
+        applied: Slot(1),
+        through: Slot(1),
+        count: 1,
+        replies: Bytes::from_static(&[0; 4]),
+    })
+}
+
+/// To whom the client sends its next frames.
+fn sent(client: &mut Session, now: Time) -> Vec<u8> {
+    let frames = std::iter::from_fn(|| client.poll(now));
+    frames.map(|(to, _)| to.0).collect()
+}
+
+/// A client that has sent a query to replica 2, while replica 1 leads.
+fn reading() -> Session {
+    let mut client = Session::reader(config(ReadMode::Stale));
+    for replica in [1, 2] {
+        client.on_connected(Time(0), ReplicaId(replica));
+    }
+    client.on_message(Time(0), ReplicaId(1), leads(1, 1));
+    client.query(Time(0), ONE, 1).unwrap();
+    assert_eq!(sent(&mut client, Time(0)), [2]);
+    client
+}
+
+#[test]
+fn queries_leave_a_replica_whose_port_is_closed_until_it_is_connected_again() {
+    let (mut client, now) = (reading(), Time(0));
+    client.on_doubted(now, ReplicaId(2));
+    assert_eq!(sent(&mut client, now), [1]);
+    client.on_message(now, ReplicaId(1), leads(1, 1));
+    assert_eq!(sent(&mut client, now), []);
+    client.on_connected(now, ReplicaId(2));
+    assert_eq!(sent(&mut client, now), [2]);
+}
+
+#[test]
+fn a_new_leader_is_not_spared_in_favour_of_the_dead_one() {
+    let (mut client, now) = (reading(), Time(0));
+    client.on_doubted(now, ReplicaId(1));
+    client.on_message(now, ReplicaId(2), leads(2, 2));
+    assert_eq!(sent(&mut client, now), []);
+}
+
+#[test]
+fn queries_do_not_return_to_a_silent_replica_before_it_has_answered() {
+    let (mut client, now) = (reading(), Time(500 * MS));
+    client.tick(now);
+    assert_eq!(sent(&mut client, now), [1]);
+    client.on_message(now, ReplicaId(1), leads(1, 1));
+    assert_eq!(sent(&mut client, now), []);
+    client.on_message(now, ReplicaId(2), answer(1));
+    client.on_message(now, ReplicaId(1), leads(1, 1));
+    client.query(now, ONE, 1).unwrap();
+    assert_eq!(sent(&mut client, now), [2]);
+}
+
+#[test]
+fn queries_are_repeated_when_their_connection_is_replaced() {
+    let mut client = reading();
+    client.on_connected(Time(0), ReplicaId(2));
+    assert_eq!(sent(&mut client, Time(0)), [2]);
+}
+
+#[test]
+fn queries_are_repeated_once_however_many_answers_overtake_the_first() {
+    let (mut client, now) = (reading(), Time(0));
+    for _ in 2..=9 {
+        client.query(now, ONE, 1).unwrap();
+        sent(&mut client, now);
+    }
+    let mut repeats = |numbers: &[u64]| {
+        let repeated = numbers.iter().filter(|number| {
+            client.on_message(now, ReplicaId(2), answer(**number));
+            !sent(&mut client, now).is_empty()
+        });
+        repeated.copied().collect::<Vec<_>>()
+    };
+    assert_eq!(repeats(&[2, 3, 4]), [2]);
+    assert_eq!(repeats(&[2, 3, 4]), [2], "the repetition is overtaken too");
+    assert_eq!(repeats(&[1, 2, 3, 4, 6, 7]), [6]);
+}
+
+/// The client ignores further refusals for the same reason while it believes that it is attaching.
+#[test]
+fn a_client_attaches_again_if_the_leader_was_too_busy_for_that() {
+    let (mut client, leader) = (Session::new(config(ReadMode::Quorum)), ReplicaId(1));
+    let (start, session, token) = (Time(0), SessionId(9), TOKEN);
+    client.on_connected(start, leader);
+    client.on_message(start, leader, leads(1, 1));
+    client.on_message(start, leader, ServerMessage::Opened { token, session });
+    client.submit(start, ONE, 1).unwrap();
+    let busy = Reason::Busy {
+        retry_after_us: 2_000,
+    };
+    for (expected, reason) in [(1, Reason::NotAttached), (0, busy)] {
+        sent(&mut client, start);
+        let refused = Refused {
+            session,
+            expected: CommandNumber(expected),
+            reason,
+        };
+        client.on_message(start, leader, ServerMessage::Refused(refused));
+    }
+    client.tick(Time(2 * MS));
+    assert_eq!(sent(&mut client, Time(2 * MS)), [1, 1], "and its request");
+}
+
+#[test]
+fn a_silent_replica_gets_another_chance_if_the_others_keep_refusing() {
+    let mut client = reading();
+    let mut asked = (50..=101).map(|nth| {
+        let now = Time(nth * 10 * MS);
+        client.tick(now);
+        let asked = sent(&mut client, now)[0];
+        let refusal = ServerMessage::Unanswered(Unanswered {
+            token: TOKEN,
+            first: CommandNumber(1),
+            reason: Reason::NotCurrent,
+        });
+        client.on_message(now, ReplicaId(asked), refusal);
+        asked
+    });
+    assert_eq!(asked.position(|asked| asked == 2), Some(51));
 }

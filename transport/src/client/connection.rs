@@ -119,7 +119,7 @@ impl Dialler {
                 end = connection.ended() => return end,
                 () = doubted.notified() => {}
             }
-            self.clients.lock().replica(self.replica).doubt();
+            self.clients.doubt(self.replica);
             self.persistence.doubt(true);
             // One attempt tells the whole process whether the report is true.
             let mut waits = self.is_told();

@@ -21,6 +21,8 @@ pub struct Search {
     asked: ReplicaSet,
     /// The newest leader known.
     leader: Option<(Ballot, ReplicaId)>,
+    /// Who led before that. It has probably failed, even if its connection has not ended yet.
+    former: Option<ReplicaId>,
     /// Nothing has come back from the leader for a while, and these have not yet said who leads.
     unheard: ReplicaSet,
 }
@@ -37,6 +39,7 @@ impl Search {
             failed: ReplicaSet::EMPTY,
             asked: ReplicaSet::EMPTY,
             leader: None,
+            former: None,
             unheard: ReplicaSet::EMPTY,
         }
     }
@@ -102,10 +105,13 @@ impl Search {
             self.unheard = ReplicaSet::EMPTY;
         }
         self.leader = Some((ballot, leader));
+        let replaced = before
+            .map(|(_, before)| before)
+            .filter(|before| *before != leader);
+        self.former = replaced.or(self.former);
         if self.spare == Some(leader) {
             // If the two have changed places, so do their connections.
-            let before = before.map(|(_, before)| before);
-            self.spare = before.filter(|before| *before != leader && self.up.contains(*before));
+            self.spare = replaced.filter(|replaced| self.up.contains(*replaced));
         }
         true
     }
@@ -161,7 +167,8 @@ impl Search {
             return sought;
         }
         let may_answer = |each: &ReplicaId| !self.failed.contains(*each);
-        let mut next = self.up.iter().chain(self.in_turn());
+        let others = self.up.iter().filter(|each| self.former != Some(*each));
+        let mut next = others.chain(self.up.iter()).chain(self.in_turn());
         while sought.iter().filter(may_answer).count() < SEARCHED {
             let Some(next) = next.find(may_answer) else {
                 // Any of the others may be back.
@@ -222,6 +229,15 @@ mod tests {
         assert!(search.announced(ballot(2), ReplicaId(1)));
         assert_eq!(search.sought(), set(&[1, 4]));
         assert!(!search.announced(ballot(1), ReplicaId(2)), "old news");
+    }
+
+    #[test]
+    fn a_connection_that_works_is_not_closed_in_favour_of_that_to_the_former_leader() {
+        let mut search = search();
+        search.announced(ballot(1), ReplicaId(1));
+        search.announced(ballot(2), ReplicaId(3));
+        (1..=3).for_each(|id| search.connected(ReplicaId(id)));
+        assert_eq!(search.sought(), set(&[2, 3]));
     }
 
     #[test]

@@ -234,6 +234,9 @@ impl Core {
             if state.up.is_some() {
                 member.session.on_connected(now, ReplicaId(id));
             }
+            if state.is_missed() {
+                member.session.on_doubted(now, ReplicaId(id));
+            }
             if let Some((ballot, leader)) = state.announced {
                 let message = ServerMessage::Leader { ballot, leader };
                 member.session.on_message(now, ReplicaId(id), message);

@@ -51,6 +51,27 @@ impl Session {
         pending.next().0 - pending.acknowledged().0
     }
 
+    /// The port of this replica refuses packets, although its connection has not ended yet. Queries that any replica may answer go
+    /// elsewhere, until there is another connection.
+    pub fn on_doubted(&mut self, now: Time, replica: ReplicaId) {
+        self.routing.doubt(replica);
+        if self.is_reader(replica) {
+            self.ask_next(now);
+        }
+    }
+
+    fn is_reader(&self, replica: ReplicaId) -> bool {
+        self.config.reads.is_for_any_replica() && self.routing.reader() == Some(replica)
+    }
+
+    /// There is a new connection to this replica. Queries sent over an earlier one may be lost.
+    pub(super) fn review_reader(&mut self, now: Time, replica: ReplicaId) {
+        if self.is_reader(replica) {
+            self.queries.restart(now);
+        }
+        self.spare_leader(now);
+    }
+
     /// The connected replica that gets the next queries.
     pub(super) fn answering(&self) -> Option<ReplicaId> {
         match self.config.reads.is_for_any_replica() {
@@ -90,14 +111,18 @@ impl Session {
         if self.reader_retry_at().is_some_and(|at| now >= at) {
             self.counters.retries += 1;
             self.wishes_others = true;
+            if let Some(silent) = self.routing.reader() {
+                self.routing.doubt(silent);
+            }
             self.ask_next(now);
         }
     }
 
-    pub(super) fn on_answers(&mut self, now: Time, answers: Answers) {
+    pub(super) fn on_answers(&mut self, now: Time, from: ReplicaId, answers: Answers) {
         if answers.token != self.config.token {
             return;
         }
+        self.routing.trust(from);
         if let Some(answers) = self.queries.on_answers(now, answers) {
             self.retry_factor = 1;
             self.events.push_back(Event::Answers(answers));
@@ -121,7 +146,10 @@ impl Session {
             }
             Reason::NotLeader | Reason::NotCurrent if self.config.reads.is_for_any_replica() => {
                 // All those that are connected may belong to a minority.
-                self.wishes_others |= self.queries.on_not_current(now, self.config.retry_after_ns);
+                if self.queries.on_not_current(now, self.config.retry_after_ns) {
+                    self.wishes_others = true;
+                    self.routing.trust_all();
+                }
                 self.ask_next(now);
                 self.queries.on_busy(now, unanswered.first, NOT_CURRENT_NS);
             }

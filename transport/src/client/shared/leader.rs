@@ -20,6 +20,15 @@ impl Shared {
         });
     }
 
+    /// The port of a connected replica has refused a packet.
+    pub fn doubt(self: &Arc<Shared>, replica: ReplicaId) {
+        let now = self.now();
+        self.change(|core| {
+            core.replica(replica).doubt();
+            core.each(|member| member.session.on_doubted(now, replica));
+        });
+    }
+
     /// The replicas to which there should be connections.
     pub fn sought(&self) -> watch::Receiver<ReplicaSet> {
         self.lock().sought.subscribe()
