@@ -331,7 +331,9 @@ impl Acceptor {
     /// received.
     pub fn caught_up(&mut self, through: Slot, after: Lsn) {
         self.received = self.received.max(through);
-        self.hold_accepted(through, after);
+        if self.accepting == self.promised {
+            self.hold_accepted(through, after);
+        }
     }
 
     /// Whether a reply to `ballot` is still waiting for the disk.
