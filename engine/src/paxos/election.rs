@@ -109,6 +109,12 @@ impl Election {
         self.heard[usize::from(peer.0)].is_some()
     }
 
+    /// The ballot at which this peer has led according to its last heartbeat.
+    pub fn led_at(&self, peer: ReplicaId) -> Option<Ballot> {
+        let last = &self.heard[usize::from(peer.0)].as_ref()?.heartbeat;
+        (last.role == HeartbeatRole::Leader).then_some(last.ballot)
+    }
+
     /// This replica was suspended for a while. Replicas it heard shortly before need not have been silent in the
     /// meantime. Each is excused only once, or else a replica that is suspended again and again would never notice
     /// that another one is gone.

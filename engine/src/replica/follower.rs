@@ -247,10 +247,16 @@ impl Replica {
         self.learner
             .observe_commit_index(now, commit_index, self.slots.commit_index());
         self.retention.observe_peer(now, from, commit_index);
-        let role = heartbeat.role;
+        let (role, led_at) = (heartbeat.role, self.election.led_at(from));
         self.election.on_heartbeat(now, from, heartbeat);
         match role {
-            HeartbeatRole::Leader => self.on_leader_heartbeat(now, from, ballot, commit_index, out),
+            HeartbeatRole::Leader => {
+                self.on_leader_heartbeat(now, from, ballot, commit_index, out);
+                if led_at != Some(ballot) {
+                    // Until it was established, it ignored such questions.
+                    self.repeat_read_question(now, out);
+                }
+            }
             // There is a leader at a higher ballot, so any leadership of this replica has ended, whether or not it was
             // told.
             HeartbeatRole::Follower => self.step_down_below(now, ballot),

@@ -174,6 +174,12 @@ impl Replica {
             return;
         }
         self.counters.voter_changes += 1;
+        // The answers so far may be a quorum of the new voters, and then no further one would confirm an open question.
+        if let Role::Leader(leader) = &mut self.role
+            && leader.confirmations.open(&self.config).is_some()
+        {
+            leader.confirmations.want();
+        }
         self.config.voters = voters;
         self.config.quorums = self.founding.resized(voters.len() as u8);
         if let Role::Leader(leader) = &mut self.role {

@@ -81,9 +81,10 @@ fn a_question_goes_to_the_next_leader_if_there_is_another() {
     let (mut one, _) = follower();
     one.step(Input::QueryOfFollower);
     let next = ballot(4, 3);
-    one.at(10).receive(3, leading(next, 0));
-    let asked = one.at(60).tick();
-    assert!(asked.contains(&to(&[3], question(life(), 1))), "{asked:?}");
+    let asked = one.at(10).receive(3, leading(next, 0));
+    assert_eq!(asked, [to(&[3], question(life(), 1))]);
+    assert_eq!(one.receive(3, leading(next, 0)), []);
+    assert_eq!(one.at(60).tick(), asked, "it may have been lost");
     assert_eq!(
         learns(&mut one, 3, read_index(life(), 1, next, 0)),
         Some((1, Slot::ZERO))

@@ -2,6 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use synod_engine::entry::VoterChange;
 use synod_engine::ids::{Ballot, ClientId, CommandNumber, Incarnation, ReplicaId, Slot, Time};
 use synod_engine::machine::kv::{KvCommand, KvMachine, KvReply, Step, Steps, UnixMs};
 use synod_engine::message::{Confirmation, Confirmed, Message};
@@ -303,4 +304,12 @@ fn a_long_run_of_queries_gets_in_whenever_a_short_one_would() {
     let last = [queries(1, &long), queries(1, &short)];
     lone.turn(crowd.chain(last).collect());
     assert_eq!(lone.count(metrics::QUERIES_REFUSED), short.len() as u64);
+}
+
+#[test]
+fn a_query_is_confirmed_although_its_quorum_shrinks_meanwhile() {
+    let (mut one, own) = One::established(config(2));
+    one.step(Input::Change(VoterChange::Remove(ReplicaId(2))));
+    one.step(Input::Query);
+    assert!(confirms(&mut one, 2, accepted(own, 2)) >= Some(1));
 }
