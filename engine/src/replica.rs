@@ -145,7 +145,7 @@ impl Replica {
             }
             Input::DownloadFailed => self.on_download_failed(now, out),
             Input::HandOver(to) => self.begin_handover(now, to),
-            Input::PeerGone(peer) => self.on_peer_gone(now, peer),
+            Input::PeerGone(peer) => self.on_peer_gone(now, peer, out),
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
             Input::Paused { gap_ns } => self.on_pause(gap_ns),
             Input::Deadline => self.on_deadline(now, out),
@@ -163,14 +163,14 @@ impl Replica {
         }
     }
 
-    fn on_peer_gone(&mut self, now: Time, peer: ReplicaId) {
+    fn on_peer_gone(&mut self, now: Time, peer: ReplicaId, out: &mut Output) {
         self.nonvoters.forget(peer);
         if self.config.voters.contains(peer) {
             let promised = self.acceptor.promised();
             let is_news = self.election.on_gone(now, peer, promised, &self.config);
             self.counters.peers_gone += u64::from(is_news);
             if is_news {
-                self.fetches.expire(now, peer);
+                self.fetch_again(now, peer, out);
             }
             if self.hands_over_to() == Some(peer) {
                 self.abandon_handover();

@@ -396,9 +396,10 @@ impl Election {
                     && heartbeat.commit_index > commit_index
                     && heartbeat.trim_floor <= commit_index.next()
             })
-            // Asking a replica that does not hear this one would cost a timeout.
-            .max_by_key(|(_, heartbeat)| {
+            // Asking a replica that has ended or does not hear this one would cost a timeout.
+            .max_by_key(|(replica, heartbeat)| {
                 (
+                    !self.gone.contains(*replica),
                     heartbeat.heard_from.contains(config.replica),
                     heartbeat.commit_index >= through,
                     heartbeat.role != HeartbeatRole::Leader,

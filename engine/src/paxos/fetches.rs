@@ -184,6 +184,10 @@ impl Fetches {
         self.awaits_disk = true;
     }
 
+    pub fn is_paused(&self, now: Time) -> bool {
+        self.pause.is_some_and(|(_, until)| now < until)
+    }
+
     /// Returns whether requests were waiting for that and can go on.
     pub fn disk_caught_up(&mut self) -> bool {
         let awaited = std::mem::take(&mut self.awaits_disk) && self.pause.is_some();
@@ -248,15 +252,18 @@ impl Fetches {
         }
     }
 
-    /// Requests to `source` or its answers may be lost, so those that are open are due again.
-    pub fn expire(&mut self, now: Time, source: ReplicaId) {
+    /// Requests to `source` or its answers may be lost, so those that are open are due again. Returns whether there are any.
+    pub fn expire(&mut self, now: Time, source: ReplicaId) -> bool {
+        let mut is_due = false;
         for range in self
             .ranges
             .iter_mut()
             .filter(|range| range.source == source)
         {
             range.until = range.until.min(now);
+            is_due |= range.values.is_none();
         }
+        is_due
     }
 
     /// Answers that arrive from now on are too late.

@@ -1,6 +1,6 @@
 //! Catching up with chosen slots from peers that hold them.
 
-use crate::ids::{Slot, Time};
+use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::{Chosen, Fetch, HeartbeatRole, Message, Record, Value, unpinned};
 use crate::output::Output;
 use crate::paxos::fetches::FetchRange;
@@ -127,7 +127,7 @@ impl Replica {
             }
             return self.fetches.pause(own, look_again_at);
         }
-        if !self.fetches.waits() {
+        if !self.fetches.waits() && !self.fetches.is_paused(now) {
             // Nothing can be requested and nothing will arrive, so the replica must not keep waking up.
             self.fetches.pause(own, look_again_at);
         }
@@ -135,9 +135,19 @@ impl Replica {
 
     /// The disk was behind. Without this, each part of a long way would end with a wait for the next timeout.
     pub(super) fn fetch_after_disk(&mut self, now: Time, out: &mut Output) {
-        if !self.persist.has_much_room() || !self.fetches.disk_caught_up() {
-            return;
+        if self.persist.has_much_room() && self.fetches.disk_caught_up() {
+            self.fetch_at_once(now, out);
         }
+    }
+
+    /// Requests to this peer, or its answers, may be lost.
+    pub(super) fn fetch_again(&mut self, now: Time, peer: ReplicaId, out: &mut Output) {
+        if self.fetches.expire(now, peer) {
+            self.fetch_at_once(now, out);
+        }
+    }
+
+    fn fetch_at_once(&mut self, now: Time, out: &mut Output) {
         match self.role {
             Role::Follower => self.catch_up(now, 0, out),
             Role::Candidate(_) => self.continue_phase1(now, out),

@@ -30,7 +30,7 @@ impl Replica {
             }
         }
         self.acceptor.note_loss(peer);
-        self.fetches.expire(now, peer);
+        self.fetch_again(now, peer, out);
         if let Some(download) = &mut self.download
             && download.source() == peer
         {

@@ -6,10 +6,12 @@ use proptest::prelude::*;
 
 use synod_engine::ids::{ReplicaId, Slot, Time};
 use synod_engine::message::{HeartbeatRole, Message, Value};
+use synod_engine::metrics;
 use synod_engine::paxos::fetches::{FetchRange, Fetches};
+use synod_engine::replica::Input;
 
 use super::ballot;
-use super::one::{One, accept, chosen, config, heartbeat, value};
+use super::one::{One, accept, chosen, config, heartbeat, prepare, value};
 
 const FULL: usize = 1_000;
 const RETRY_NS: u64 = 40;
@@ -180,6 +182,43 @@ fn what_had_to_wait_for_the_disk_is_fetched_as_soon_as_it_has_caught_up() {
         matches!(&asked[..], [outgoing] if matches!(outgoing.message, Message::Fetch(_))),
         "{asked:?}"
     );
+}
+
+#[test]
+fn so_it_is_if_another_answer_has_come_meanwhile() {
+    let mut config = config(3);
+    config.limits.unsynced_bytes_max = 1_000;
+    config.limits.fetch_bytes_max = 2;
+    let mut one = One::new(config);
+    for ms in [0, 200] {
+        one.at(ms);
+        one.receive(2, heartbeat(ballot(1, 2), HeartbeatRole::Leader, 100));
+        one.receive(3, heartbeat(ballot(1, 2), HeartbeatRole::Follower, 100));
+    }
+    one.disk_hangs = true;
+    one.tick();
+    one.receive(3, chosen(1, &["a", "b"]));
+    for slot in 3..=6 {
+        one.receive(3, chosen(slot, &["x"]));
+    }
+    // Now it has room, but not much.
+    one.step(Input::Durable(one.replica.durable().next()));
+    assert_eq!(one.receive(3, chosen(7, &["x"])), []);
+    let asked = one.disk();
+    assert!(
+        asked
+            .iter()
+            .any(|each| matches!(each.message, Message::Fetch(_)))
+    );
+}
+
+#[test]
+fn slots_that_were_fetched_are_not_counted_as_fenced_votes() {
+    let mut one = One::new(config(3));
+    one.receive(2, prepare(ballot(1, 2)));
+    one.receive(2, chosen(1, &["a", "b"]));
+    assert_eq!(one.replica.commit_index(), Slot(2));
+    assert_eq!(one.count(metrics::REPLIES_FENCED), 0);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use synod_engine::replica::Input;
 
 use super::ballot;
 use super::one::{
-    One, accept, accepted, config, fetch, heartbeat, leading, prepare, request, to, value,
+    One, accept, accepted, chosen, config, fetch, heartbeat, leading, prepare, request, to, value,
 };
 
 fn missing(ballot: Ballot, from: u64) -> Message {
@@ -79,9 +79,10 @@ fn a_fetch_is_repeated_if_the_link_to_its_source_was_down() {
     assert_eq!(one.tick(), [to(&[2], fetch(1, 5))]);
     one.step(link_ready(3));
     assert_eq!(one.tick(), []);
-    one.step(link_ready(2));
-    assert!(one.replica.deadline().0 <= one.now);
-    assert_eq!(one.tick(), [to(&[2], fetch(1, 5))]);
+    assert_eq!(one.step(link_ready(2)), [to(&[2], fetch(1, 5))]);
+    // Also right after it has made progress.
+    assert_eq!(one.receive(2, chosen(1, &["a"])), [to(&[2], fetch(2, 5))]);
+    assert_eq!(one.step(link_ready(2)), [to(&[2], fetch(2, 5))]);
 }
 
 #[test]
@@ -154,20 +155,14 @@ fn a_long_promise_is_repeated_only_when_it_must_have_arrived_or_its_link_was_dow
 
 #[test]
 fn what_was_requested_from_a_peer_that_is_gone_is_requested_from_another() {
-    let mut one = One::new(config(3));
-    let ahead = || heartbeat(ballot(1, 2), HeartbeatRole::Follower, 9);
-    let asked_at = |one: &mut One, ms| {
-        let mut sent = one.at(ms).receive(2, ahead());
-        sent.extend(one.receive(3, ahead()));
-        sent.extend(one.tick());
-        let fetch = sent
-            .iter()
-            .find(|each| matches!(each.message, Message::Fetch(_)));
-        fetch.and_then(|fetch| fetch.to.iter().next())
-    };
-    asked_at(&mut one, 0);
-    let first = asked_at(&mut one, 200).expect("it is behind");
-    assert_eq!(asked_at(&mut one, 201), None);
-    one.step(Input::PeerGone(first));
-    assert!(asked_at(&mut one, 202).is_some_and(|other| other != first));
+    let (mut one, leader) = (One::new(config(3)), ballot(1, 2));
+    for ms in [0, 200] {
+        one.at(ms).receive(2, leading(leader, 9));
+        one.receive(3, heartbeat(leader, HeartbeatRole::Follower, 9));
+    }
+    assert_eq!(one.tick(), [to(&[3], fetch(1, 9))]);
+    assert_eq!(one.receive(3, chosen(1, &["a"])), [to(&[3], fetch(2, 9))]);
+    let gone = Input::PeerGone(ReplicaId(3));
+    assert_eq!(one.step(gone), [to(&[2], fetch(2, 9))]);
+    assert_eq!(one.receive(2, chosen(2, &["b"])), [to(&[2], fetch(3, 9))]);
 }
