@@ -40,9 +40,16 @@ pub fn attribute(faults: &mut [FaultReport], stalls: &[(u64, u64)], timeline: &T
     for (index, fault) in faults.iter_mut().enumerate() {
         let from_ms = fault.began_at_ms;
         let until_ms = begins.get(index + 1).copied().unwrap_or(end_ms);
-        let gap = longest(stalls, &begins, index);
+        let gap = longest(stalls.iter(), &begins, index);
         fault.gap_ms = gap.map(|(begin, end)| (end - begin) as f64 / 1e6);
-        let quiet_until_ms = gap.map_or(from_ms, |(_, end)| (end / 1_000_000).max(from_ms));
+        // A pause long after the fault, of a disk for instance, counts only if the service breaks down.
+        let soon_ns = fault.ended_at_ms * 1_000_000 + STRETCH as u64 * INTERVAL_NS;
+        let own = longest(
+            stalls.iter().filter(|(begin, _)| *begin < soon_ns),
+            &begins,
+            index,
+        );
+        let quiet_until_ms = own.map_or(from_ms, |(_, end)| (end / 1_000_000).max(from_ms));
         fault.recovered_after_ms = usual
             .as_ref()
             .and_then(|usual| service.back_from(quiet_until_ms, until_ms, usual))
@@ -142,10 +149,12 @@ fn median(values: &[f64]) -> Option<f64> {
 }
 
 /// The longest stall of the fault with this index.
-fn longest(stalls: &[(u64, u64)], begins_ms: &[u64], index: usize) -> Option<(u64, u64)> {
-    let of_fault = stalls
-        .iter()
-        .filter(|stall| owner(**stall, begins_ms) == Some(index));
+fn longest<'a>(
+    stalls: impl Iterator<Item = &'a (u64, u64)>,
+    begins_ms: &[u64],
+    index: usize,
+) -> Option<(u64, u64)> {
+    let of_fault = stalls.filter(|stall| owner(**stall, begins_ms) == Some(index));
     of_fault.max_by_key(|(begin, end)| end - begin).copied()
 }
 
@@ -237,6 +246,17 @@ mod tests {
         attribute(&mut faults, &stalls, &timeline(&acknowledged, 40..50));
         // The median of half a second is as before when three of its five intervals are.
         assert_eq!(faults[0].recovered_after_ms, Some(3_800));
+    }
+
+    #[test]
+    fn a_short_pause_long_after_a_fault_does_not_put_off_the_return() {
+        let mut faults = [fault(1_000)];
+        let stalls = [
+            (1_000_000_000, 1_042_000_000),
+            (9_000_000_000, 9_050_000_000),
+        ];
+        attribute(&mut faults, &stalls, &timeline(&[100; 120], 0..0));
+        assert_eq!(faults[0].recovered_after_ms, Some(100));
     }
 
     #[test]
