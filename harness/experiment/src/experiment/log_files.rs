@@ -4,18 +4,19 @@
 
 use synod_engine::config::Limits;
 use synod_records::load_file::Load;
+use synod_records::system::System;
 use synod_storage::config::SEGMENT_BYTES_DEFAULT;
 use synod_storage::format::PAGE;
 
 use super::Plan;
 use crate::fault::{Fault, Verb};
 
-/// How often a closed loop sends each of its commands anew, at most, in a second.
-const TURNS_PER_S: u64 = 500;
+/// How long a closed loop takes at least to send each of its commands anew, beside the time for their bytes.
+const TURN_US: u64 = 700;
 /// How many slots a small load fills in a second.
 const SLOTS_PER_S: u64 = 2_000;
 /// What a disk takes in a second.
-const DISK_BYTES_PER_S: u64 = 384 << 20;
+const DISK_BYTES_PER_S: u64 = 640 << 20;
 /// What the log has for a command beside its payload.
 const OVERHEAD_BYTES: u64 = 16;
 /// No replica may have more.
@@ -33,12 +34,15 @@ impl Plan {
         let distance = self
             .snapshot_distance_bytes
             .unwrap_or(Limits::default().snapshot_distance_bytes);
-        // Twice the distance of two snapshots is kept for replicas that were away.
-        let bytes = (self.log_bytes_per_s() * seconds).min(3 * distance);
+        let mut bytes = self.log_bytes_per_s() * seconds;
+        // Twice the distance of two snapshots is kept for replicas that were away. The logs of the libraries only grow.
+        if self.subject.system == System::Synod {
+            bytes = bytes.min(3 * distance);
+        }
         let segments = bytes.div_ceil(SEGMENT_BYTES_DEFAULT);
         // Two are always kept ready.
-        let all = (segments + SEGMENTS_USUAL - 1) as usize;
-        (segments > SEGMENTS_USUAL).then_some(all.min(SEGMENTS_MAX))
+        let all = segments + SEGMENTS_USUAL - 1;
+        (all > SEGMENTS_USUAL).then_some(SEGMENTS_MAX.min(all as usize))
     }
 
     /// The files that each log has before the load begins. Even the usual ones delay commands by milliseconds while they are filled
@@ -57,22 +61,27 @@ impl Plan {
     }
 
     fn log_bytes_per_s(&self) -> u64 {
+        let on_one_disk = match self.inventory {
+            Some(_) => 1,
+            None => u64::from(self.replicas),
+        };
+        let disk_bytes_per_s = DISK_BYTES_PER_S / on_one_disk;
+        let command_bytes = u64::from(self.payload_bytes) + OVERHEAD_BYTES;
         let commands_per_s = match self.load {
             Load::Closed {
                 outstanding,
                 greedy,
                 ..
-            } => (u64::from(outstanding) + u64::from(greedy.unwrap_or(0))) * TURNS_PER_S,
+            } => {
+                let commands = u64::from(outstanding) + u64::from(greedy.unwrap_or(0));
+                let turn_us = TURN_US + commands * command_bytes / (disk_bytes_per_s / 1_000_000);
+                commands * 1_000_000 / turn_us
+            }
             Load::Open { rate, .. } => rate,
         };
         // Each slot takes whole pages.
         let pages = commands_per_s.min(SLOTS_PER_S) * PAGE as u64;
-        let bytes = commands_per_s * (u64::from(self.payload_bytes) + OVERHEAD_BYTES) + pages;
-        let on_one_disk = match self.inventory {
-            Some(_) => 1,
-            None => u64::from(self.replicas),
-        };
-        bytes.min(DISK_BYTES_PER_S / on_one_disk)
+        (commands_per_s * command_bytes + pages).min(disk_bytes_per_s)
     }
 }
 
@@ -109,17 +118,22 @@ mod tests {
     fn as_many_files_are_prepared_as_the_load_will_fill() {
         let busy = Load::closed(1024, 4);
         assert_eq!(ready(Load::closed(1, 1), |_| ()), None);
-        assert_eq!(ready(busy, |_| ()), Some(10));
+        assert_eq!(ready(busy, |_| ()), Some(13));
         let beside_greedy = Load::closed(24, 4).beside(Some(1000));
-        assert_eq!(ready(beside_greedy, |_| ()), Some(10));
+        assert_eq!(ready(beside_greedy, |_| ()), Some(13));
         // From here on, the first files are used again.
         assert_eq!(ready(busy, |experiment| experiment.seconds = 600), Some(14));
+        let mut library = plan(busy, |experiment| experiment.seconds = 20);
+        library.subject.system = System::RaftRs;
+        assert_eq!(library.segments_at_start(), Some(39), "it uses none again");
         assert_eq!(ready(Load::open(1000, 4), |_| ()), None);
+        // Two are ready behind the second one.
+        assert_eq!(ready(Load::closed(64, 4), |_| ()), Some(4));
         // The replicas share a disk, and none has more than its part of it.
         let many = ready(Load::closed(65_536, 4), |experiment| {
             experiment.replicas = 9
         });
-        assert_eq!(many, Some(6));
+        assert_eq!(many, Some(9));
         let small_disks = ready(busy, |experiment| {
             experiment.faults = vec![RequestedFault {
                 fault: "power-cut leader at 1s".parse().expect("a fault"),
