@@ -62,6 +62,9 @@ class Runs:
         while stolen(attempts[-1]) > self.stolen_max and time.monotonic() < until:
             attempts.append(self.call(command, seconds))
         self.failures += [problem for attempt in attempts for problem in attempt["problems"]]
+        # A handover that was refused would otherwise count as one without a gap.
+        faults = [fault for attempt in attempts for fault in attempt.get("faults", [])]
+        self.failures += [f"`{fault['fault']}` had no effect: {fault['evidence']}" for fault in faults if fault.get("took_effect") is False]
         self.discarded += len(attempts) - 1
         return min(attempts, key=stolen)
 

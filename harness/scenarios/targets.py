@@ -156,11 +156,13 @@ def narrow(runs):
     result = runs.run(["--network", "narrow", "--rate", 3000, "--payload", payload], seconds=60)
     runs.failures[before:] = [problem for problem in runs.failures[before:] if "rate was not held" not in problem]
     counters = result["replica_counters"]
+    # By QUIC, and by the leader, which sends each value to two followers.
+    resent = counters["link_lost_packets"] * packet / counters["data_sent_bytes"] + counters["accepts_resent"] / (2 * counters["proposals"])
     return {
         "elections": at_most(0, result["elections"]),
         "goodput / capacity": at_least(0.9, throughput(result) * payload / (10e6 / 8)),
         "p99 of admitted, s": at_most(1, p99(result) / 1e6),
-        "resent bytes, %": at_most(1, 100 * counters["link_lost_packets"] * packet / counters["data_sent_bytes"]),
+        "resent bytes, %": at_most(1, 100 * resent),
     }
 
 
