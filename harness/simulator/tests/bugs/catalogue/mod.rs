@@ -17,6 +17,7 @@ mod storage;
 mod transfer;
 mod transport;
 mod voters;
+mod waits;
 
 pub use remarks::{REMARKS, remark};
 
@@ -170,6 +171,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         voters::BUGS,
         held::BUGS,
         savings::BUGS,
+        waits::BUGS,
         packets::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
