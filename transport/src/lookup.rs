@@ -121,6 +121,11 @@ impl Lookup {
         }
     }
 
+    /// The same for `address`, if that is another one.
+    pub fn moved_to(&self, address: Address) -> Option<Lookup> {
+        (address != self.address).then(|| Lookup::new(address, self.family, self.resolver.clone()))
+    }
+
     pub fn address(&self) -> &Address {
         &self.address
     }

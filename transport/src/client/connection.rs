@@ -29,6 +29,8 @@ pub struct Dialler {
     pub held: mpsc::Sender<()>,
     pub dialling: Dialling,
     pub lookup: Lookup,
+    /// Another address that was named for a replica which was added later. Those who name them need not agree, so both are tried in turn.
+    pub other: Option<Lookup>,
     pub replica: ReplicaId,
     pub local: Local,
     pub persistence: Persistence,
@@ -161,8 +163,23 @@ impl Dialler {
         leader.is_some_and(|(_, leader)| leader == self.replica)
     }
 
-    /// Tries every address of the replica.
+    /// Makes one attempt. If it fails, the next one goes to the other address, if there is one.
     async fn dial(&mut self) -> Result<Calling, HandshakeError> {
+        let dialled = self.dial_each().await;
+        if dialled.is_err() {
+            let latest = self.clients.learned_address(self.replica);
+            if let Some(moved) = latest.and_then(|latest| self.lookup.moved_to(latest)) {
+                self.other = Some(moved);
+            }
+            if let Some(other) = &mut self.other {
+                std::mem::swap(&mut self.lookup, other);
+            }
+        }
+        dialled
+    }
+
+    /// Tries every address that its name has.
+    async fn dial_each(&mut self) -> Result<Calling, HandshakeError> {
         let mut failed = None;
         let addresses = self.lookup.addresses().await?;
         for address in addresses {
@@ -172,6 +189,7 @@ impl Dialler {
             match dialled {
                 Ok(connection) => {
                     self.lookup.reached(address);
+                    self.other = None;
                     return Ok(connection);
                 }
                 Err(error) => failed = Some(error),

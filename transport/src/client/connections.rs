@@ -1,6 +1,5 @@
 //! The connections that some clients share, with a task for each replica that connects to it when it is sought.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -145,29 +144,20 @@ impl Diallers {
             held: self.hold.clone(),
             dialling: self.dialling.clone(),
             lookup: Lookup::new(address.clone(), self.family, config.resolver.clone()),
+            other: None,
             replica,
             local: local(config.cluster),
             persistence: Persistence::new(config.seed ^ (u64::from(replica.0) << 56)),
         }
     }
 
-    /// Connects to replicas that are added to the cluster, wherever they move, until it is dropped.
+    /// Connects to replicas that are added to the cluster, until it is dropped.
     async fn follow_members(self) {
-        let mut learned = self.clients.learned();
-        let mut dialled: BTreeMap<ReplicaId, (Address, JoinSet<()>)> = BTreeMap::new();
+        let (mut learned, mut tasks) = (self.clients.learned(), JoinSet::new());
         loop {
-            let all = learned.borrow_and_update().clone();
-            for (replica, address) in all {
-                if let Some((before, task)) = dialled.get_mut(&replica) {
-                    if *before == address {
-                        continue;
-                    }
-                    task.shutdown().await;
-                    self.clients.left(replica);
-                }
-                let mut task = JoinSet::new();
-                task.spawn(self.to(replica, &address).keep_connected());
-                dialled.insert(replica, (address, task));
+            let new = learned.borrow_and_update()[tasks.len()..].to_vec();
+            for (replica, address) in new {
+                tasks.spawn(self.to(replica, &address).keep_connected());
             }
             let changed = learned.changed().await;
             changed.expect("the clients exist as long as their tasks");

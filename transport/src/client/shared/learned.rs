@@ -14,6 +14,14 @@ impl Shared {
         self.lock().learned.subscribe()
     }
 
+    /// The latest address of a replica that was learned of.
+    pub fn learned_address(&self, replica: ReplicaId) -> Option<Address> {
+        let all = self.learned();
+        let all = all.borrow();
+        let found = all.iter().find(|(id, _)| *id == replica);
+        found.map(|(_, address)| address.clone())
+    }
+
     /// Another connection of this process has learned of these.
     pub fn learn(self: &Arc<Shared>, addresses: &[(ReplicaId, Address)]) {
         self.change(|core| {

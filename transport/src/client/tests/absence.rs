@@ -40,6 +40,7 @@ impl Process {
                 held: mpsc::channel(1).0,
                 dialling: dialling.clone(),
                 lookup: Lookup::new(address(1).into(), Family::V4, Resolver::default()),
+                other: None,
                 replica: REPLICA,
                 local: local(CLUSTER),
                 persistence: Persistence::new(seed),

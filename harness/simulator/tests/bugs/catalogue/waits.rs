@@ -50,9 +50,9 @@ pub const BUGS: &[Bug] = &[
             "a_replica_that_was_added_later_is_followed_to_its_next_address",
         ),
         &[edit(
-            "transport/src/client/connections.rs",
-            "if «*before == address» {",
-            "true",
+            "transport/src/lookup.rs",
+            "(«address != self.address»).then",
+            "false",
         )],
     ),
     Bug::tested(
