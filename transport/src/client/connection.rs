@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_engine::ids::{ReplicaId, ReplicaSet};
 use tokio::sync::{mpsc, watch};
@@ -34,6 +34,8 @@ pub struct Dialler {
     pub replica: ReplicaId,
     pub local: Local,
     pub persistence: Persistence,
+    /// A connection that outlasts the report of a closed port by so much is alive.
+    pub doubt_max: Duration,
 }
 
 impl Dialler {
@@ -125,6 +127,7 @@ impl Dialler {
             self.persistence.doubt(true);
             // One attempt tells the whole process whether the report is true.
             let mut waits = self.is_told();
+            let doubted_at = Instant::now();
             connection = loop {
                 if waits {
                     let pause = self.absence();
@@ -136,7 +139,9 @@ impl Dialler {
                 }
                 waits = true;
                 // A handshake with a former leader would hold up one with the next. QUIC ends this connection if it is dead.
-                if self.is_told() && !self.leads() {
+                // If the report was false, a new one lets queries return to this replica.
+                let may_be_dead = doubted_at.elapsed() < self.doubt_max;
+                if may_be_dead && self.is_told() && !self.leads() {
                     continue;
                 }
                 match self.dial().await {

@@ -16,6 +16,7 @@ use super::search::Search;
 use super::shared::Shared;
 use super::{CLOSE_WAIT, ClientConfig, ClientError};
 use crate::address::Address;
+use crate::endpoint::CLIENT_IDLE_TIMEOUT;
 use crate::handshake::{HANDSHAKE_MS, Local};
 use crate::lookup::{Family, Lookup};
 use crate::terms::Terms;
@@ -148,6 +149,7 @@ impl Diallers {
             replica,
             local: local(config.cluster),
             persistence: Persistence::new(config.seed ^ (u64::from(replica.0) << 56)),
+            doubt_max: 2 * CLIENT_IDLE_TIMEOUT,
         }
     }
 

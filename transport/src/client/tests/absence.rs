@@ -1,8 +1,9 @@
 //! Connections to a replica whose process has ended, without a network.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use synod_engine::ids::Ballot;
+use synod_engine::ids::{Ballot, ReplicaId};
 use tokio::sync::mpsc;
 
 use super::{CLUSTER, REPLICA, address, identities, search};
@@ -17,6 +18,7 @@ use crate::lookup::{Family, Lookup, Resolver};
 
 /// Attempts of somebody who searches, which take half a second.
 const ATTEMPTS: usize = 10;
+const DOUBT_MAX: Duration = Duration::from_secs(2);
 
 /// The connections of a process to one replica. Nobody drives them, so that the test answers the calls.
 struct Process {
@@ -44,6 +46,7 @@ impl Process {
                 replica: REPLICA,
                 local: local(CLUSTER),
                 persistence: Persistence::new(seed),
+                doubt_max: DOUBT_MAX,
             };
             tokio::spawn(dialler.keep_connected());
             clients.hear(ballot(1), REPLICA);
@@ -143,6 +146,27 @@ async fn connections_that_leave_do_not_interrupt_the_one_that_searches() {
     process.orders.siblings.leave(&process.clients[1].0);
     process.calls().await;
     assert!(!under_way.answered.is_closed());
+}
+
+/// Until then, the queries of its clients go to the leader.
+#[tokio::test]
+async fn a_spare_connection_that_outlasts_a_report_is_replaced() {
+    let process = Process::new(1);
+    let (clients, leader) = (&process.clients[0].0, ReplicaId(2));
+    let call = process.calls().await.pop().expect("it calls its leader");
+    let _ = call.answered.send(Ok(()));
+    {
+        let search = &mut clients.lock().search;
+        search.learn(leader);
+        search.announced(ballot(2), leader);
+    }
+    call.doubted.notify_one();
+    let doubted_at = Instant::now();
+    while process.calls().await.is_empty() {
+        assert!(doubted_at.elapsed().as_secs() < 60, "it doubts for ever");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert!(doubted_at.elapsed() >= DOUBT_MAX);
 }
 
 /// Ten thousand that all began at once took longer than their commands may wait, and so did ten thousand that all asked a closed port.

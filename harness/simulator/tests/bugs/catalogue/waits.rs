@@ -81,4 +81,17 @@ pub const BUGS: &[Bug] = &[
             "troubled_since.or(Some(Instant::now()))",
         )],
     ),
+    Bug::tested(
+        "a false report is believed for ever",
+        "only the end of its connection would make a client call the replica again",
+        (
+            "synod-transport",
+            "a_spare_connection_that_outlasts_a_report_is_replaced",
+        ),
+        &[edit(
+            "transport/src/client/connection.rs",
+            "«doubted_at.elapsed() < self.doubt_max»",
+            "true",
+        )],
+    ),
 ];
