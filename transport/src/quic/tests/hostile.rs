@@ -168,6 +168,7 @@ fn a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever(
         let followed = (0..20_000).take_while(|nth| moves(&mut pair, 1_000 + nth % 2));
         let followed = followed.count();
         assert!((moves_max / 2..moves_max).contains(&followed), "{followed}");
+        assert_eq!(pair.ends[CALLED].lost, None, "it may still catch up");
     }
 }
 
