@@ -19,6 +19,8 @@ const SLOTS_PER_S: u64 = 2_000;
 const DISK_BYTES_PER_S: u64 = 640 << 20;
 /// What the log has for a command beside its payload.
 const OVERHEAD_BYTES: u64 = 16;
+/// What is prepared on one disk for logs that are never trimmed. It lasts seven seconds at that rate.
+const GROWING_BYTES_MAX: u64 = 4_608 << 20;
 /// No replica may have more.
 const SEGMENTS_MAX: usize = 64;
 /// As many as a replica has without being asked: one in use, and two that are ready.
@@ -34,11 +36,12 @@ impl Plan {
         let distance = self
             .snapshot_distance_bytes
             .unwrap_or(Limits::default().snapshot_distance_bytes);
-        let mut bytes = self.log_bytes_per_s() * seconds;
         // Twice the distance of two snapshots is kept for replicas that were away. The logs of the libraries only grow.
-        if self.subject.system == System::Synod {
-            bytes = bytes.min(3 * distance);
-        }
+        let bytes_max = match self.subject.system {
+            System::Synod => 3 * distance,
+            _ => (GROWING_BYTES_MAX / self.logs_on_one_disk()).max(3 * distance),
+        };
+        let bytes = (self.log_bytes_per_s() * seconds).min(bytes_max);
         let segments = bytes.div_ceil(SEGMENT_BYTES_DEFAULT);
         // Two are always kept ready.
         let all = segments + SEGMENTS_USUAL - 1;
@@ -60,12 +63,15 @@ impl Plan {
         !(is_chosen || self.loses_power() || self.faults.iter().any(fails))
     }
 
-    fn log_bytes_per_s(&self) -> u64 {
-        let on_one_disk = match self.inventory {
+    fn logs_on_one_disk(&self) -> u64 {
+        match self.inventory {
             Some(_) => 1,
             None => u64::from(self.replicas),
-        };
-        let disk_bytes_per_s = DISK_BYTES_PER_S / on_one_disk;
+        }
+    }
+
+    fn log_bytes_per_s(&self) -> u64 {
+        let disk_bytes_per_s = DISK_BYTES_PER_S / self.logs_on_one_disk();
         let command_bytes = u64::from(self.payload_bytes) + OVERHEAD_BYTES;
         let commands_per_s = match self.load {
             Load::Closed {
@@ -125,7 +131,7 @@ mod tests {
         assert_eq!(ready(busy, |experiment| experiment.seconds = 600), Some(14));
         let mut library = plan(busy, |experiment| experiment.seconds = 20);
         library.subject.system = System::RaftRs;
-        assert_eq!(library.segments_at_start(), Some(39), "it uses none again");
+        assert_eq!(library.segments_at_start(), Some(26), "it uses none again");
         assert_eq!(ready(Load::open(1000, 4), |_| ()), None);
         // Two are ready behind the second one.
         assert_eq!(ready(Load::closed(64, 4), |_| ()), Some(4));
