@@ -6,15 +6,18 @@
 //! has been obtained from a peer. As long as any slot is missing, the replica makes no promises, because it could not
 //! report what it accepted. It does accept values, since those accepted at the newest ballot stand on their own. What
 //! was lost is never treated as "nothing accepted".
+//!
+//! Slots may have been chosen at a ballot that this replica never promised, and its commit index does not cover them yet.
+//! A deposed leader can then replace their records. So a chosen slot for which a value is accepted is missing as well.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Ballot, Slot};
 use crate::message::Value;
 
 #[derive(Clone, Debug)]
 pub struct Repair {
-    /// The promise after the restart. Nothing that was lost was accepted at a higher ballot.
+    /// The promise after the last hole, and later that after the restart. Nothing that was lost was accepted at a higher ballot.
     promised: Ballot,
     /// Every slot up to this one is chosen, according to records after the hole. Those that are not missing can be
     /// read back.
@@ -24,6 +27,9 @@ pub struct Repair {
     /// Values accepted according to records after every hole and not known to be chosen. Their number is bounded by
     /// how far an acceptor goes ahead of its commit index.
     open: BTreeMap<Slot, (Ballot, Value)>,
+    /// Chosen slots that are missing because a value was accepted for them again. That is the chosen one if the commit
+    /// index of a later record covers it. Their number has the same bound.
+    replaced: BTreeSet<Slot>,
     /// Whether a read from the WAL is under way.
     reading: bool,
 }
@@ -36,13 +42,17 @@ impl Repair {
             chosen: commit_index,
             missing: BTreeMap::new(),
             open: BTreeMap::new(),
+            replaced: BTreeSet::new(),
             reading: false,
         }
     }
 
-    /// Records of slots up to `slot_max` are lost. Slots up to `chosen` were settled by earlier records.
-    pub fn hole(&mut self, slot_max: Slot) {
+    /// Records of slots up to `slot_max` and of ballots up to `promised` are lost. Slots up to `chosen` were settled by earlier
+    /// records.
+    pub fn hole(&mut self, slot_max: Slot, promised: Ballot) {
+        self.promised = promised;
         self.open.clear();
+        self.replaced.clear();
         let first = self.chosen.next();
         if slot_max < first {
             return;
@@ -58,9 +68,13 @@ impl Repair {
 
     /// A record after the hole, written when the commit index was `commit_index`.
     pub fn accepted(&mut self, slot: Slot, ballot: Ballot, value: Value, commit_index: Slot) {
+        self.advance(commit_index);
+        if slot <= self.chosen {
+            self.replaced.insert(slot);
+            return self.distrust(slot);
+        }
         self.found(slot);
         self.open.insert(slot, (ballot, value));
-        self.advance(commit_index);
     }
 
     pub fn learned(&mut self, slot: Slot) {
@@ -70,20 +84,24 @@ impl Repair {
 
     /// A record after the hole: every slot up to `chosen` was chosen and held here, and nothing that was accepted below
     /// `ballot` in later ones counts any more, whether it was lost or not. The leader of `ballot` may have proposed some
-    /// of them already.
+    /// of them already. If a hole may hold those, it came about after this record, and is not settled by it.
     pub fn settled(&mut self, ballot: Ballot, chosen: Slot) {
         self.advance(chosen);
+        self.open.retain(|_, (accepted, _)| *accepted >= ballot);
+        if !self.settled_by(ballot) {
+            return;
+        }
         drop(self.missing.split_off(&chosen.next()));
         if let Some(mut last) = self.missing.last_entry() {
             let end = (*last.get()).min(chosen);
             last.insert(end);
         }
-        self.open.retain(|_, (accepted, _)| *accepted >= ballot);
     }
 
     /// The slots from `first`, which follows the commit index, to `last` are chosen, but neither a snapshot nor the
     /// WAL contains them any more.
     pub fn absent(&mut self, first: Slot, last: Slot) {
+        self.replaced.clear();
         let mut end = last;
         while let Some((start, known)) = self.missing.range(..=end).next_back() {
             let (start, known) = (*start, *known);
@@ -95,6 +113,10 @@ impl Repair {
     }
 
     fn advance(&mut self, commit_index: Slot) {
+        let later = self.replaced.split_off(&commit_index.next());
+        for slot in std::mem::replace(&mut self.replaced, later) {
+            self.found(slot);
+        }
         if commit_index > self.chosen {
             self.chosen = commit_index;
             self.open = self.open.split_off(&commit_index.next());
@@ -119,9 +141,11 @@ impl Repair {
         }
     }
 
-    /// The record of `slot` in this replica's WAL turned out to be unreadable.
-    pub fn mark_unreadable(&mut self, slot: Slot) {
-        self.missing.insert(slot, slot);
+    /// The newest record of `slot` is not to be read back, because it is unreadable or was replaced.
+    pub fn distrust(&mut self, slot: Slot) {
+        if self.readable_through(slot).is_some() {
+            self.missing.insert(slot, slot);
+        }
     }
 
     /// Every slot up to this one is chosen.
@@ -191,8 +215,6 @@ impl Repair {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use proptest::prelude::*;
 
     use super::*;
@@ -252,7 +274,7 @@ mod tests {
                 match record {
                     Said::Hole { above } => {
                         slot_max = slot_max.max(naive.chosen + above);
-                        repair.hole(Slot(slot_max));
+                        repair.hole(Slot(slot_max), Ballot::ZERO);
                         naive.open.clear();
                         naive.missing.extend(naive.chosen + 1..=slot_max);
                     }

@@ -163,6 +163,9 @@ impl Replica {
                     commit_index: self.slots.commit_index(),
                     ..accept
                 });
+                if let Some(repair) = &mut self.repair {
+                    repair.distrust(slot);
+                }
                 let lsn = self.persist.append(now, record, out);
                 self.slots.accept(slot, ballot, value, lsn);
                 self.acceptor.hold_accepted(slot, lsn);

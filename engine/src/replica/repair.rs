@@ -55,7 +55,7 @@ impl Replica {
         let next = self.slots.commit_index().next();
         if values.is_empty() && from == next && repair.readable_through(from).is_some() {
             self.counters.slots_unreadable += 1;
-            repair.mark_unreadable(from);
+            repair.distrust(from);
         }
         let mut slot = from;
         for value in values {

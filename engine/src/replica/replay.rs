@@ -158,7 +158,7 @@ impl Replay {
         self.slots.forget_open();
         self.repair
             .get_or_insert_with(|| Repair::new(commit_index))
-            .hole(slot_max);
+            .hole(slot_max, self.acceptor.promised());
     }
 
     /// The slots up to `through` are chosen, but the snapshot that covered them is gone and so are their records, so

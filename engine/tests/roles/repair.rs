@@ -215,6 +215,38 @@ fn what_the_present_leader_sent_meanwhile_is_newer_than_what_was_open() {
     assert_eq!(one.receive(2, prepare(newest)), tells);
 }
 
+/// Slots 2 to 4 were chosen at a ballot that this replica never promised, so it still accepts what a deposed leader sends.
+#[test]
+fn a_value_that_replaces_a_chosen_one_is_not_read_back() {
+    let mut one = with_a_hole();
+    one.receive(2, accept(OLD, 2, 1, value("stale")));
+    one.receive(2, accept(OLD, 3, 1, value("stale")));
+    one.receive(3, chosen(2, &["b"]));
+    recall(&mut one, 3, &["stale", "d"]);
+    assert_eq!(one.replica.commit_index(), Slot(2));
+    one.receive(3, chosen(3, &["c"]));
+    one.at(200).tick();
+    assert_eq!(one.reads, [read(4, 4)]);
+}
+
+#[test]
+fn a_value_that_replaced_a_chosen_one_counts_after_a_restart_only_if_it_was_chosen_too() {
+    let missing = |commit_index| {
+        let one = One::restarted(config(3), Incarnation::FOUNDING, |replay, out| {
+            learn(replay, out, 1, value("a"));
+            replay.promise(OLD);
+            replay.hole(Slot(2));
+            learn(replay, out, 3, value("c"));
+            learn(replay, out, 4, value("d"));
+            accept_record(replay, out, 2, 1, "again");
+            accept_record(replay, out, 3, 1, "again");
+            accept_record(replay, out, 4, commit_index, "again");
+        });
+        one.replica.slots_missing()
+    };
+    assert_eq!([1, 2, 3].map(missing), [3, 2, 1]);
+}
+
 #[test]
 fn what_was_open_before_the_hole_is_forgotten() {
     let one = One::restarted(config(3), Incarnation::FOUNDING, |replay, out| {
@@ -294,6 +326,21 @@ fn a_settled_question_is_not_asked_again_after_another_restart() {
     let newest = ballot(3, 2);
     let told = promise(newest, 1, &[(2, NEW, "b"), (3, NEW, "c")]);
     assert_eq!(one.receive(2, prepare(newest)), [to(&[2], told)]);
+}
+
+/// The second hole may hold what the settling leader proposed, which still counts.
+#[test]
+fn a_later_hole_is_not_settled_together_with_an_earlier_one() {
+    let one = One::restarted(config(3), Incarnation::FOUNDING, |replay, out| {
+        learn(replay, out, 1, value("a"));
+        replay.promise(OLD);
+        replay.hole(Slot(2));
+        replay.promise(NEW);
+        replay.hole(Slot(2));
+        replay.record(SETTLED, out);
+    });
+    assert_eq!(one.replica.slots_missing(), 1);
+    assert!(!one.replica.may_promise());
 }
 
 #[test]
