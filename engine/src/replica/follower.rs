@@ -159,8 +159,11 @@ impl Replica {
         match verdict {
             AcceptVerdict::Accept => {
                 let (slot, ballot, value) = (accept.slot, accept.ballot, accept.value.clone());
+                // The earlier slots are chosen, or accepted at this ballot, so the leader's word holds for them. Changes of the
+                // voters rely on this record saying so (`crate::members`, rule 3).
+                let told = accept.commit_index.min(slot.previous());
                 let record = Record::Accepted(Accept {
-                    commit_index: self.slots.commit_index(),
+                    commit_index: self.slots.commit_index().max(told),
                     ..accept
                 });
                 if let Some(repair) = &mut self.repair {

@@ -130,7 +130,7 @@ fn a_promise_that_rises_without_a_value_has_a_record_of_its_own() {
 }
 
 #[test]
-fn a_record_tells_what_this_replica_knew_to_be_chosen_not_what_the_leader_knows() {
+fn a_record_tells_which_of_the_earlier_slots_are_chosen() {
     let mut one = One::new(config(3));
     let leader = ballot(1, 2);
     let commits = |one: &One| -> Vec<u64> {
@@ -143,7 +143,11 @@ fn a_record_tells_what_this_replica_knew_to_be_chosen_not_what_the_leader_knows(
     for slot in 1..=3 {
         one.receive(2, accept(leader, slot, slot - 1, value("v")));
     }
-    assert_eq!(commits(&one), [0, 0, 1]);
+    assert_eq!(commits(&one), [0, 1, 2]);
+    // The leader may know of slots that this replica does not hold.
+    let mut behind = One::new(config(3));
+    behind.receive(2, accept(leader, 1, 9, value("v")));
+    assert_eq!(commits(&behind), [0]);
     assert_eq!(one.replica.commit_index(), Slot(2));
     assert_eq!(one.chosen, [(Slot(1), value("v")), (Slot(2), value("v"))]);
     // A repeated Accept is acknowledged again and tells the commit index like any other.

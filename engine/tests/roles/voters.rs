@@ -339,3 +339,18 @@ fn who_was_removed_and_does_not_know_it_is_told_where_the_others_are() {
     one.now += one.config.timers.election_timeout_ns;
     assert_eq!(hears(&mut one), Some(set(&[2])));
 }
+
+/// Otherwise the remaining voters would wait for the removed one after a power failure.
+#[test]
+fn who_accepts_a_slot_above_a_change_still_knows_of_the_change_after_a_restart() {
+    let mut one = One::new(config(4));
+    let removal = Entry::Change(VoterChange::Remove(FOUR));
+    one.receive(2, accept(OLD, 1, 0, removal.alone()));
+    one.receive(2, accept(OLD, 2, 1, Value::new()));
+    let again = One::restarted(config(4), Incarnation::FOUNDING, |replay, out| {
+        for record in one.records.drain(..) {
+            replay.record(record, out);
+        }
+    });
+    assert_eq!(again.replica.config().voters, set(&[1, 2, 3]));
+}
