@@ -82,9 +82,9 @@ impl Leases {
         }
     }
 
-    /// This acceptor confirms a leader.
+    /// This acceptor confirms a leader. A question that was overtaken must not hide a later one, which may not be given up.
     pub fn confirm(&mut self, now: Time, confirmation: Confirmation) {
-        self.confirmed = confirmation;
+        self.confirmed = self.confirmed.max(confirmation);
         self.confirmed_at = now;
     }
 

@@ -174,6 +174,12 @@ fn an_acceptor_says_when_it_confirmed_a_leader_last_and_counts_from_its_start_ot
         };
         if confirms {
             one.at(30).receive(2, Message::Confirm(question));
+            // A successor might be told that this one was given up.
+            let overtaken = Confirmation {
+                number: 5,
+                ..question
+            };
+            one.receive(2, Message::Confirm(overtaken));
         }
         let promised = one.at(400).receive(3, prepare(ballot(4, 3)));
         let expected = match confirms {
