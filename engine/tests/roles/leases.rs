@@ -10,6 +10,7 @@ use synod_engine::metrics;
 use synod_engine::replica::Input;
 
 use super::ballot;
+use super::follower_reads::question;
 use super::one::{MS, One, accept, accepted, config, heartbeat, leading, prepare, promise, to};
 use synod_engine::message::HeartbeatRole;
 
@@ -210,6 +211,8 @@ fn a_leader_that_hands_over_gives_its_lease_up() {
     assert!(!has_lease(&one));
     one.receive(3, confirmed(own, 2));
     assert!(!has_lease(&one), "it was asked before");
+    // Its successor would have to wait for the lease that another question gives.
+    assert_eq!(one.receive(3, question(1, 1)), []);
 }
 
 #[test]
