@@ -434,7 +434,7 @@ impl Admission {
     pub fn end_turn(&mut self, now: Time, waiting_bytes: usize, sessions: &Sessions) {
         self.room.pace.turn(now, waiting_bytes);
         self.repeated_bytes = 0;
-        self.evictions.end_turn(sessions);
+        self.evictions.end_turn(now, sessions);
         if self.next.len() > 2 * SESSIONS_MAX {
             self.next
                 .retain(|session, _| sessions.last(*session).is_some());

@@ -84,13 +84,15 @@ impl Evictions {
         self.left.remove(&session);
     }
 
-    /// Starts afresh for a new leadership.
+    /// Starts afresh for a new leadership. Clients that left this replica may have worked with another one since.
     pub fn forget_admitted(&mut self) {
         self.since = None;
+        self.left.clear();
         self.under_way.clear();
     }
 
-    pub fn end_turn(&mut self, sessions: &Sessions) {
+    pub fn end_turn(&mut self, now: Time, sessions: &Sessions) {
+        self.since.get_or_insert(now);
         if !self.searches.is_empty() {
             self.searches.clear();
         }

@@ -92,14 +92,30 @@ fn a_new_leader_gives_the_clients_time_to_come() {
             .client_gone(fixture.now, ClientId(visitor));
     }
     fixture.now = fixture.now.plus(10 * ABSENCE_NS);
-    let mut successor = Admission::default();
-    let mut open = |now, token| successor.open(now, ClientId(7), token, &mut fixture.sessions);
-    assert_eq!(open(fixture.now, 1), OpenVerdict::Refused);
-    let later = fixture.now.plus(ABSENCE_NS);
-    // Its search of this turn is over.
-    assert_eq!(open(later, 1), OpenVerdict::Refused);
-    successor.end_turn(later, 0, &fixture.sessions);
-    let verdict = successor.open(later, ClientId(7), 1, &mut fixture.sessions);
+    // They may have worked with another leader since they left this replica.
+    fixture.admission.forget_admitted();
+    let mut open_after = |ns| {
+        fixture.now = fixture.now.plus(ns);
+        fixture
+            .admission
+            .end_turn(fixture.now, 0, &fixture.sessions);
+        fixture.open(1, ClientId(7))
+    };
+    assert_eq!(open_after(0), OpenVerdict::Refused);
+    let verdict = open_after(ABSENCE_NS);
+    assert!(matches!(verdict, OpenVerdict::InsteadOf(_)), "{verdict:?}");
+}
+
+#[test]
+fn that_time_counts_from_the_election_and_not_from_the_first_that_finds_no_room() {
+    let mut fixture = Fixture::new();
+    fill(&mut fixture, ClientId);
+    fixture.admission = Admission::default();
+    fixture
+        .admission
+        .end_turn(fixture.now, 0, &fixture.sessions);
+    fixture.now = fixture.now.plus(ABSENCE_NS);
+    let verdict = fixture.open(1, ClientId(7));
     assert!(matches!(verdict, OpenVerdict::InsteadOf(_)), "{verdict:?}");
 }
 
