@@ -56,9 +56,9 @@ impl Room {
         let (bytes, bytes_max) = (request.encoded_bytes(), limits.identity_bytes_max);
         if is_limited(limits) {
             let (owner, commands) = (self.owner(client), request.commands.len());
-            // Whatever its size, a request can be admitted when nothing else is on its way.
+            // Its own size does not count, or short requests would keep a long one out for ever.
             if let Some(account) = self.accounts.get_mut(&owner)
-                && account.admitted + commands > bytes_max
+                && account.admitted >= bytes_max
             {
                 account.refused += commands as u64;
                 self.refused_over_quota += 1;

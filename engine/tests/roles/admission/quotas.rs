@@ -63,9 +63,8 @@ impl Services {
 }
 
 #[test]
-fn one_service_has_no_more_on_its_way_than_its_quota_and_others_notice_nothing() {
-    let mut services = Services::new(3 * BYTES);
-    // Two commands with their lengths leave no room for a third.
+fn a_service_that_has_reached_its_quota_is_refused_and_others_notice_nothing() {
+    let mut services = Services::new(2 * BYTES);
     assert!(services.offer(0, 1) && services.offer(1, 1));
     assert!(!services.offer(0, 2) && !services.offer(1, 2));
     assert!(services.offer(2, 1) && services.offer(3, 1) && !services.offer(2, 2));
@@ -93,6 +92,13 @@ fn a_command_above_the_quota_is_admitted_alone() {
     services.execute(3, 1);
     services.execute(0, 1);
     assert!(services.offer(1, 1) && !services.offer(0, 2));
+}
+
+/// A service that is never idle would otherwise never get a long request through.
+#[test]
+fn a_request_that_does_not_fit_what_is_left_of_the_quota_is_admitted() {
+    let mut services = Services::new(BYTES + 100);
+    assert!(services.offer(0, 1) && services.offer(1, 1) && !services.offer(0, 2));
 }
 
 #[test]
