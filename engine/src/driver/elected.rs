@@ -31,7 +31,11 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         };
         let bytes = size_of(&message);
         if self.elected.kept_bytes + bytes > self.replica.config().limits.intake_bytes_max {
-            return self.refuse_busy(client, session, expected);
+            // Without this wish, the client only waits for its reply.
+            if !matches!(message, ClientMessage::AskHeld { .. }) {
+                self.refuse_busy(client, session, expected);
+            }
+            return;
         }
         let message = match message {
             ClientMessage::Request(request) => ClientMessage::Request(Request {
@@ -98,8 +102,8 @@ fn concerned(message: &ClientMessage) -> Option<(SessionId, CommandNumber)> {
         ClientMessage::Request(request) => Some((request.session, request.first)),
         ClientMessage::Attach { session, .. } => Some((*session, CommandNumber(0))),
         ClientMessage::Close { session } => Some((*session, CommandNumber(u64::MAX))),
+        ClientMessage::AskHeld { session, end } => Some((*session, *end)),
         ClientMessage::Status
-        | ClientMessage::AskHeld { .. }
         | ClientMessage::Queries(_)
         | ClientMessage::Transfer(_)
         | ClientMessage::Members(_)

@@ -22,6 +22,7 @@ use synod_engine::wire::client::{
 use synod_engine::wire::peer;
 
 use super::ballot;
+use super::held::held;
 use super::one::{MS, accepted, config, heartbeat, prepare, promise};
 
 /// Until when the leader before may have a lease.
@@ -311,6 +312,33 @@ fn what_is_no_query_is_kept_until_the_leader_can_take_it_in() {
     let opened = leader.receive(110, 2, accepted(leader.ballot, 6));
     let session = SessionId(6 << 16);
     assert_eq!(opened, [(ANN, ServerMessage::Opened { token: 6, session })]);
+}
+
+#[test]
+fn the_wish_to_hear_of_held_commands_is_kept_with_them() {
+    let mut leader = NewLeader::after(recovered());
+    let (session, first) = (SESSION, CommandNumber(2));
+    let request = Request {
+        session,
+        first,
+        acknowledged: first,
+        count: 1,
+        commands: run(&[KvCommand::Get { key: b"a" }]),
+    };
+    let end = first.plus(1);
+    let messages = [
+        ClientMessage::Attach { session, token: 5 },
+        ClientMessage::Request(request),
+        ClientMessage::AskHeld { session, end },
+    ];
+    leader.hear(10, messages.map(|each| (ANN, each)).into());
+    leader.receive(12, 2, accepted(leader.ballot, 4));
+    leader.turn(1 + WAIT_MS, Vec::new());
+    leader.turn(1 + WAIT_MS, Vec::new());
+    leader.receive(110, 2, held(leader.ballot, 6));
+    let told = leader.receive(110, 3, held(leader.ballot, 6));
+    let slot = Slot(6);
+    assert_eq!(told, [(ANN, ServerMessage::Held { session, end, slot })]);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use super::follower_reads::{confirmed, question, read_index};
 use super::lone::Lone;
 use super::one::{One, accept, accepted, config, promise, request, to, value};
 
-fn held(ballot: Ballot, through: u64) -> Message {
+pub fn held(ballot: Ballot, through: u64) -> Message {
     Message::Held(Held {
         ballot,
         through: Slot(through),
