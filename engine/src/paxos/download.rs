@@ -22,6 +22,8 @@ pub struct Download {
     progress_at: Time,
     /// Paused until the disk has caught up.
     paused: bool,
+    /// Whether the source has answered with another snapshot since the last part arrived.
+    has_other: bool,
 }
 
 /// What to do with a part that has arrived.
@@ -45,6 +47,7 @@ impl Download {
             retry_at: now,
             progress_at: now,
             paused: false,
+            has_other: false,
         }
     }
 
@@ -66,6 +69,11 @@ impl Download {
     /// How long the source has been silent while a part was expected.
     pub fn silent_ns(&self, now: Time) -> u64 {
         now.since(self.progress_at)
+    }
+
+    /// Whether the source seems to have lost the snapshot, and has another one that is no newer.
+    pub fn is_lost_by_source(&self) -> bool {
+        self.has_other
     }
 
     /// Pauses requests while the disk is busy. Returns whether they resume now.
@@ -95,8 +103,10 @@ impl Download {
                 .snapshot
                 .is_none_or(|known| known.slot < snapshot.slot && self.asked > self.received);
             if !newer || part.offset != 0 || snapshot.slot <= newer_than {
+                self.has_other |= part.offset == 0;
                 return PartVerdict::Unwanted;
             }
+            self.has_other = false;
             self.snapshot = Some(snapshot);
             self.received = length;
             self.asked = length;
@@ -111,6 +121,7 @@ impl Download {
         if part.offset != self.received || part.offset >= self.asked {
             return PartVerdict::Unwanted;
         }
+        self.has_other = false;
         self.received = end;
         self.asked = self.asked.max(end);
         self.progress_at = now;

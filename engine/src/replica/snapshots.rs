@@ -172,7 +172,7 @@ impl Replica {
                     self.election
                         .snapshot_source(now, &self.config, commit_index, except)
                 });
-            if other.is_some() {
+            if other.is_some() || download.is_lost_by_source() {
                 self.fetches.pause(download.source(), now);
                 self.end_download(out);
                 return self.fetch_if_behind(now, 0, Slot(u64::MAX), out);

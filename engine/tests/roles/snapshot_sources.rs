@@ -1,7 +1,7 @@
 //! Whom a replica asks for a snapshot that it needs.
 
 use synod_engine::ids::Slot;
-use synod_engine::message::{HeartbeatRole, Message};
+use synod_engine::message::{HeartbeatRole, Message, SnapshotInfo, SnapshotPart};
 
 use super::ballot;
 use super::one::{MS, One, accept, config, heartbeat, leading, set, value};
@@ -106,4 +106,42 @@ fn a_download_without_a_first_part_ends_when_the_leader_has_sent_everything() {
     let now = one.now / MS;
     one.at(now + 50).tick();
     assert!(!one.replica.fetches_snapshot());
+}
+
+/// It found the file unreadable, and has taken another snapshot of the same slot.
+#[test]
+fn the_only_source_is_asked_afresh_when_it_no_longer_has_the_snapshot() {
+    let mut one = One::new(config(3));
+    let Message::Heartbeat(mut trimmed) = heartbeat(ballot(1, 2), HeartbeatRole::Follower, 99)
+    else {
+        unreachable!("it is a heartbeat");
+    };
+    trimmed.trim_floor = Slot(90);
+    let mut asked_for = Vec::new();
+    for _ in 0..150 {
+        let mut sent = one.receive(2, Message::Heartbeat(trimmed.clone()));
+        let now = one.now / MS;
+        sent.extend(one.at(now + 50).tick());
+        let fetch = sent.into_iter().find_map(|each| match each.message {
+            Message::FetchSnapshot(fetch) => Some(fetch),
+            _ => None,
+        });
+        let Some(fetch) = fetch else {
+            continue;
+        };
+        let snapshot = SnapshotInfo {
+            slot: Slot(95),
+            bytes: 100 * u64::from(fetch.bytes),
+            checksum: if asked_for.is_empty() { 1 } else { 2 },
+        };
+        asked_for.push(fetch.snapshot.map(|it| it.checksum));
+        let part = SnapshotPart {
+            snapshot,
+            offset: 0,
+            bytes: vec![0; fetch.bytes as usize].into(),
+        };
+        one.receive(2, Message::SnapshotPart(part));
+    }
+    asked_for.dedup();
+    assert_eq!(asked_for, [None, Some(1), None, Some(2)]);
 }
