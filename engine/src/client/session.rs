@@ -198,7 +198,7 @@ impl Session {
         }
     }
 
-    /// Closes the session after everything submitted so far. Returns false if it is not open; otherwise
+    /// Closes the session. Commands without a reply may never be executed. Returns false if it is not open; otherwise
     /// [`Event::Closed`] or a failure follows.
     pub fn close(&mut self, now: Time) -> bool {
         let Phase::Open(session) = self.phase else {

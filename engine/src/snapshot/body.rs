@@ -9,7 +9,7 @@ use crate::members::{Member, Members};
 use super::RestoreError;
 
 const MAGIC: &[u8; 8] = b"SYNOSNAP";
-const VERSION: u32 = 5;
+pub(super) const VERSION: u32 = 5;
 
 const SESSIONS: u8 = 1;
 const MACHINE: u8 = 2;

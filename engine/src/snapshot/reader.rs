@@ -6,7 +6,7 @@ use crate::seams::StateMachine;
 use crate::sessions::Sessions;
 use crate::state::State;
 
-use super::body::{Item, Kind, Reader};
+use super::body::{Item, Kind, Reader, VERSION};
 
 /// Rebuilds a state while the bytes of its snapshot arrive.
 pub struct SnapshotReader<M> {
@@ -35,7 +35,7 @@ pub enum RestoreError {
     #[error("the snapshot is not well-formed: {0}")]
     Malformed(&'static str),
     /// It was written by another version of Synod.
-    #[error("the snapshot is of format {found}, this program reads 1")]
+    #[error("the snapshot is of format {found}, this program reads {VERSION}")]
     Version {
         /// The version of its format.
         found: u32,

@@ -91,7 +91,7 @@ pub enum ClientMessage {
         /// The token that opened it.
         token: u64,
     },
-    /// Closes a session of this connection, after everything sent in it before.
+    /// Closes a session of this connection, after every command of it that was admitted before.
     Close {
         /// The session to close.
         session: SessionId,

@@ -65,7 +65,7 @@ pub enum SnapshotError {
 }
 
 impl SnapshotError {
-    /// Whether the file belongs to this replica but is useless for any build, so that it can be deleted once there are
+    /// Whether the file belongs to this replica but is useless to it, so that it can be deleted once there are
     /// newer ones.
     pub fn is_waste(&self) -> bool {
         match self {
