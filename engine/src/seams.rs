@@ -118,7 +118,7 @@ pub trait SnapshotStore {
     /// Appends to the current snapshot. Ignored after a failure.
     fn append(&mut self, bytes: Bytes);
 
-    /// Bytes appended but not yet passed to the disk.
+    /// Bytes appended that wait for the disk. It falls to zero without further calls.
     fn backlog(&self) -> usize;
 
     /// Completes the current snapshot with its checksum and origin, and makes it durable. The result is `Durable` or

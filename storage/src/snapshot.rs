@@ -368,7 +368,8 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
     }
 
     fn backlog(&self) -> usize {
-        self.backlog
+        // A chunk that is not full waits for the engine, and not for the disk.
+        self.backlog - self.writing.as_ref().map_or(0, |writing| writing.filled)
     }
 
     fn origin(&self, slot: Slot) -> Origin {

@@ -54,6 +54,16 @@ fn a_failure_at_any_call_costs_the_attempt_only() {
     }
 }
 
+/// The engine appends nothing more while the backlog is at its limit, which may be less than a chunk.
+#[test]
+fn what_waits_for_its_chunk_to_fill_is_no_backlog() {
+    let (disk, _) = two();
+    let mut store = store(&disk);
+    store.begin(Slot(30));
+    append(&mut store, &body(30, CHUNK_BODY + 100));
+    assert_eq!((store.poll(), store.backlog()), (None, 0));
+}
+
 #[test]
 fn a_full_disk_is_met_again_and_again_until_there_is_room() {
     let (disk, bodies) = two();
