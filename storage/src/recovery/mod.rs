@@ -43,8 +43,8 @@
 //!
 //! There is a limit to what can be detected. If a disk loses whole sectors of the last acknowledged groups, and no
 //! later header shows that they were durable, they look as if they had never been written. The same applies if the
-//! newest used segment is deleted together with all prepared ones after it, and if a disk loses several megabytes in a row
-//! that were written last (`image.rs`).
+//! newest used segment is deleted together with all prepared ones after it, and to everything that follows if a disk loses
+//! four megabytes in a row of that segment (`image.rs`).
 
 mod headers;
 mod hole;
