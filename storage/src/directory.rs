@@ -9,8 +9,8 @@ use crate::config::Options;
 use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
 use crate::format::{
-    GROUPS_AT, HeaderError, IDENTITY_FILE, IDENTITY_TEMPORARY, Identity, Sequence,
-    TEMPORARY_SUFFIX, VERSION, mix,
+    GROUPS_AT, HeaderError, IDENTITY_FILE, IDENTITY_TEMPORARY, Identity, PROBE_TEMPORARY, Sequence,
+    VERSION, mix,
 };
 use crate::operator_log::OperatorLog;
 use crate::retries::Retries;
@@ -171,11 +171,15 @@ pub fn take_over<D: Disk>(disk: &D) -> Result<(), OpenError> {
 /// Deletes unfinished files of an earlier process.
 fn clear_temporary<D: Disk>(disk: &D) -> Result<(), OpenError> {
     for (name, _) in list(disk)? {
-        let ours = ["wal-", "ready-", snapshot::PREFIX]
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
-            || [IDENTITY_TEMPORARY, STOPPED_TEMPORARY].contains(&&name[..]);
-        if ours && name.ends_with(TEMPORARY_SUFFIX) {
+        let fixed = [
+            IDENTITY_TEMPORARY,
+            STOPPED_TEMPORARY,
+            PROBE_TEMPORARY,
+            snapshot::TEMPORARY,
+        ];
+        if fixed.contains(&&name[..])
+            || Sequence::of_name(&name, Sequence::temporary_name).is_some()
+        {
             remove(disk, &name)?;
         }
     }

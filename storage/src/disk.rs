@@ -128,7 +128,7 @@ impl RealDisk {
     /// written.
     pub fn try_direct(&self) -> io::Result<()> {
         let disk = self.like(true, self.syncs);
-        let name = "ready-probe.tmp";
+        let name = crate::format::PROBE_TEMPORARY;
         let page = AlignedBuffer::new(PAGE_BYTES);
         let tried = disk
             .open(name, OpenMode::CreateSegment)

@@ -37,7 +37,8 @@ pub const VERSION: u32 = 7;
 pub const IDENTITY_FILE: &str = "identity";
 pub const IDENTITY_TEMPORARY: &str = "identity.tmp";
 pub const LOCK_FILE: &str = "lock";
-pub const TEMPORARY_SUFFIX: &str = ".tmp";
+/// Shows whether the file system takes direct writes.
+pub const PROBE_TEMPORARY: &str = "ready-probe.tmp";
 
 /// Groups start and end at multiples of this size.
 pub const PAGE: usize = 4096;
@@ -111,8 +112,14 @@ impl Sequence {
     }
 
     pub fn of_segment_name(name: &str) -> Option<Sequence> {
-        let digits = name.strip_prefix("wal-")?.strip_suffix(".seg")?;
-        digits.parse().ok().map(Sequence).filter(|s| s.0 > 0)
+        Sequence::of_name(name, Sequence::segment_name).filter(|s| s.0 > 0)
+    }
+
+    /// The number for which `named` returns exactly this name. Files with similar names are somebody else's.
+    pub fn of_name(name: &str, named: fn(Sequence) -> String) -> Option<Sequence> {
+        let digits = name.trim_matches(|each: char| !each.is_ascii_digit());
+        let sequence = Sequence(digits.parse().ok()?);
+        (named(sequence) == name).then_some(sequence)
     }
 }
 
@@ -320,7 +327,6 @@ mod tests {
         assert_eq!(number.segment_name(), "wal-0000000000000017.seg");
         assert_eq!(number.ready_name(), "ready-0000000000000017.seg");
         assert_eq!(number.temporary_name(), "wal-0000000000000017.tmp");
-        assert!(number.temporary_name().ends_with(TEMPORARY_SUFFIX));
         let of = Sequence::of_segment_name;
         assert_eq!(of(&number.segment_name()), Some(number));
         assert_eq!(of(&Sequence::FIRST.segment_name()), Some(Sequence::FIRST));

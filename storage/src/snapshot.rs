@@ -35,10 +35,11 @@ use crate::signal::Signal;
 use crate::worker::Worker;
 use file::SnapshotFile;
 pub use file::{Body, Owner, SnapshotError};
+pub use format::slot_of_name;
 use format::{CHUNK_BODY, CHUNK_BYTES, CHUNK_HEAD};
-pub use format::{PREFIX, slot_of_name};
 pub use listing::{CompleteSnapshots, Refused, list};
 use reader::{ReadDone, ReadJob, Reader};
+pub(crate) use writer::TEMPORARY;
 use writer::{Attempt, Job, Outcome, Writer, WriterEvent};
 
 /// Jobs passed to the writer's thread at a time. The others wait here.

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use synod_engine::ids::{Lsn, Slot};
 use synod_engine::seams::Wal;
 use synod_storage::config::Options;
-use synod_storage::disk::Disk;
+use synod_storage::disk::{Disk, OpenMode};
 use synod_storage::group::Carryover;
 use synod_storage::memory::MemoryDisk;
 use synod_storage::metrics;
@@ -86,6 +86,31 @@ fn a_restart_reads_what_was_written_and_little_more() {
     let read = disk.bytes_read() - before;
     // Behind the end of each of the three, recovery makes sure that nothing follows.
     assert!(read < (2 + 3 * 5) * MIB, "{read} bytes");
+}
+
+#[test]
+fn files_with_names_like_ours_are_neither_read_nor_removed() {
+    const FOREIGN: [&str; 6] = [
+        "wal-2.seg",
+        "wal-copy.tmp",
+        "ready-notes.txt",
+        "ready-0000000000000001.seg.bak",
+        "ready-x.tmp",
+        "snap-download.tmp",
+    ];
+    let (disk, mut history) = written();
+    for name in FOREIGN {
+        disk.open(name, OpenMode::Create).unwrap();
+    }
+    let (mut wal, records, _) = open(&disk, options(SEGMENT_BYTES)).unwrap();
+    assert_eq!(records, history.records);
+    for slot in 6..30 {
+        history.write(&mut wal, accepted(slot, 9000));
+    }
+    let files = disk.list().unwrap();
+    for name in FOREIGN {
+        assert!(files.contains(&(name.to_owned(), 0)), "{name} is gone");
+    }
 }
 
 #[test]

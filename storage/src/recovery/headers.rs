@@ -62,7 +62,7 @@ impl<D: Disk> Recovery<'_, D> {
         for (name, bytes) in files {
             if let Some(sequence) = Sequence::of_segment_name(&name) {
                 sequences.push((sequence, bytes));
-            } else if name.starts_with("ready-") && !name.ends_with(".tmp") {
+            } else if Sequence::of_name(&name, Sequence::ready_name).is_some() {
                 self.found.ready_files.push(name);
             }
         }

@@ -33,7 +33,7 @@ use crate::format::{
 };
 
 pub const VERSION: u32 = 2;
-pub const PREFIX: &str = "snap-";
+const PREFIX: &str = "snap-";
 /// The size of a full chunk in the file, including its head.
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// The number of body bytes in a full chunk.
