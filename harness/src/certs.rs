@@ -124,7 +124,14 @@ fn show(directory: &Path, json: bool) -> anyhow::Result<()> {
     if json {
         return say!("{}", serde_json::to_string_pretty(&listed)?);
     }
-    let mut table = Table::new(&["file", "for", "until", "left", "key", "SHA-256 fingerprint"]);
+    let mut table = Table::new(&[
+        "file",
+        "for",
+        "until",
+        "left",
+        "key",
+        "fingerprint of the key",
+    ]);
     for each in &listed {
         table.row(&[
             each.file.as_str(),
@@ -132,7 +139,7 @@ fn show(directory: &Path, json: bool) -> anyhow::Result<()> {
             &readable(each.not_after),
             &left(each.expires_s),
             (if each.key { "here" } else { "-" }),
-            &each.fingerprint,
+            &each.key_fingerprint,
         ]);
     }
     say!("{}", table.text())

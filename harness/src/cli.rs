@@ -335,8 +335,8 @@ Replicas look at their files every few seconds, and at once on SIGHUP. They take
 without breaking a connection. Unusable files are reported in the log, and the old ones stay in use. From fourteen days\n\
 before its certificate expires, a replica warns once a day; its status has the counter certificate_expires_s.\n\
 \n\
-To revoke a certificate, add its fingerprint as a line to revoked.txt beside the ca.pem of every replica, or to the\n\
-file that `revoked` in [certificates] names. Its connections end, and it gets no new ones.\n\
+To revoke a key, add the fingerprint from --show as a line to revoked.txt beside the ca.pem of every replica, or to the\n\
+file that `revoked` in [certificates] names. The connections of all its certificates end, and they get no new ones.\n\
 \n\
 To change the CA: (1) make a second set with the same id, synod certs --out new --cluster ID; (2) append new/ca.pem\n\
 to the ca.pem of every replica and client, so that both CAs are trusted; (3) replace certificates and keys by those of the\n\

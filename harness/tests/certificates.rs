@@ -25,11 +25,11 @@ fn listed(directory: &Path) -> Vec<serde_json::Value> {
     serde_json::from_str(&shown.stdout).expect("a list")
 }
 
-fn fingerprint(directory: &Path, file: &str) -> String {
+fn fingerprint(directory: &Path, file: &str, which: &str) -> String {
     let listed = listed(directory);
     let found = listed.iter().find(|each| each["file"] == file);
     let found = found.unwrap_or_else(|| panic!("{file} is not listed"));
-    found["fingerprint"].as_str().expect("a string").to_owned()
+    found[which].as_str().expect("a string").to_owned()
 }
 
 /// A `client.toml` that goes by another certificate.
@@ -59,12 +59,12 @@ fn a_set_is_made_completed_added_to_renewed_and_listed() {
     );
 
     // What an interruption left out is made; the rest stays.
-    let client = fingerprint(&set, "client.pem");
+    let client = fingerprint(&set, "client.pem", "fingerprint");
     std::fs::remove_file(set.join("replica-2.pem")).expect("removed");
     let completed = certs(&set, &["--replicas", "2"]);
     assert_eq!(completed.code, Some(0), "{}", completed.stderr);
     assert_eq!(completed.stdout, made.stdout, "another cluster");
-    assert_eq!(fingerprint(&set, "client.pem"), client);
+    assert_eq!(fingerprint(&set, "client.pem", "fingerprint"), client);
 
     let added = certs(&set, &["--add", "client:alice", "--add", "replica:3"]);
     assert_eq!(added.code, Some(0), "{}", added.stderr);
@@ -91,7 +91,7 @@ fn a_set_is_made_completed_added_to_renewed_and_listed() {
 
     let renewed = certs(&set, &["--renew", "--only", "client", "--days", "60"]);
     assert_eq!(renewed.code, Some(0), "{}", renewed.stderr);
-    assert_ne!(fingerprint(&set, "client.pem"), client);
+    assert_ne!(fingerprint(&set, "client.pem", "fingerprint"), client);
     let left = |file: &str| {
         let all = listed(&set);
         let found = all
@@ -213,7 +213,8 @@ fn a_client_gets_in_until_it_is_revoked(files: &Files, set: &Path, replicas: &[R
         "{}",
         got.stderr
     );
-    let line = format!("{} # left the team\n", fingerprint(set, "client-alice.pem"));
+    let key = fingerprint(set, "client-alice.pem", "key_fingerprint");
+    let line = format!("{key} # left the team\n");
     std::fs::write(set.join("revoked.txt"), line).expect("written");
     for (id, replica) in (1..).zip(replicas) {
         let before = files

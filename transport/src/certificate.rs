@@ -6,6 +6,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use rustls::pki_types::CertificateDer;
+use rustls::server::ParsedCertificate;
 use synod_engine::ids::ClusterId;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::X509Certificate;
@@ -13,11 +14,14 @@ use x509_parser::prelude::X509Certificate;
 use crate::holder::Holder;
 use crate::pem::{IdentityError, pem_error, read_certificates};
 
-/// The SHA-256 hash of a certificate, as shown by `openssl x509 -fingerprint -sha256`.
+/// The SHA-256 hash of a certificate, as shown by `openssl x509 -fingerprint -sha256`, or that of its public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fingerprint([u8; 32]);
 
-/// Certificates that are no longer trusted although they were signed by the CA.
+/// Keys that are no longer trusted although the CA has signed certificates for them.
+///
+/// The fingerprint of a whole certificate is obeyed too, but does not keep its holder out: anybody can turn an ECDSA signature into another
+/// valid one, and a renewed key has several certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Revoked(BTreeSet<Fingerprint>);
 
@@ -34,6 +38,8 @@ pub struct Certificate {
     pub is_authority: bool,
     /// The fingerprint.
     pub fingerprint: Fingerprint,
+    /// The fingerprint of the public key, by which it is revoked.
+    pub key_fingerprint: Fingerprint,
     /// The start of the validity period in seconds since 1970, inclusive.
     pub not_before: u64,
     /// The end of the validity period in seconds since 1970, inclusive.
@@ -62,6 +68,7 @@ impl Certificate {
             names: names(&parsed),
             is_authority: parsed.is_ca(),
             fingerprint: Fingerprint::of(der),
+            key_fingerprint: Fingerprint::of(parsed.public_key().raw),
             not_before: seconds(parsed.validity().not_before.timestamp()),
             not_after: seconds(parsed.validity().not_after.timestamp()),
             public_key: parsed.public_key().raw.to_vec(),
@@ -90,8 +97,8 @@ fn names(parsed: &X509Certificate<'_>) -> Vec<String> {
 }
 
 impl Fingerprint {
-    /// Computes the fingerprint of a certificate.
-    pub fn of(der: &CertificateDer<'_>) -> Fingerprint {
+    /// Computes the fingerprint of a certificate or a public key in DER.
+    pub fn of(der: &[u8]) -> Fingerprint {
         let digest = ring::digest::digest(&ring::digest::SHA256, der);
         Fingerprint(digest.as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }
@@ -145,9 +152,16 @@ impl Revoked {
         Ok(revoked)
     }
 
-    /// Whether this certificate has been revoked.
-    pub fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
-        !self.0.is_empty() && self.0.contains(&Fingerprint::of(certificate))
+    /// The line that revokes this certificate, if there is one.
+    pub fn find(&self, certificate: &CertificateDer<'_>) -> Option<Fingerprint> {
+        if self.0.is_empty() {
+            return None;
+        }
+        // This is the parser of TLS, so what it can't read is refused anyway.
+        let parsed = ParsedCertificate::try_from(certificate).ok();
+        let key = parsed.map(|parsed| Fingerprint::of(&parsed.subject_public_key_info()));
+        let mut fingerprints = key.into_iter().chain([Fingerprint::of(certificate)]);
+        fingerprints.find(|each| self.0.contains(each))
     }
 
     /// Their fingerprints in ascending order.

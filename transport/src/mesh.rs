@@ -17,7 +17,6 @@ use crate::TransportConfig;
 use crate::TransportError;
 use crate::backoff::{self, Backoff};
 use crate::calls::{Call, Calls, Origin};
-use crate::certificate::Fingerprint;
 use crate::close::CloseCode;
 use crate::counters::Counters;
 use crate::endpoint;
@@ -450,9 +449,11 @@ impl Renewable for Mesh {
             let Some(leaf) = handshake::peer_certificate(&connection) else {
                 continue;
             };
-            if connection.close_reason().is_none() && revoked.contains(&leaf) {
+            if connection.close_reason().is_none()
+                && let Some(fingerprint) = revoked.find(&leaf)
+            {
                 self.counters.revoked_connections.add(1);
-                let reason = format!("the certificate {} is revoked", Fingerprint::of(&leaf));
+                let reason = format!("the certificate is revoked, as {fingerprint}");
                 let address = connection.remote_address();
                 tracing::warn!("the connection to {address} is closed: {reason}");
                 CloseCode::Revoked.close(&connection, &reason);

@@ -26,7 +26,7 @@ impl<V: ?Sized> Screened<V> {
     }
 
     fn screen(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
-        if self.revoked.contains(certificate) {
+        if self.revoked.find(certificate).is_some() {
             return Err(CertificateError::Revoked.into());
         }
         Ok(())

@@ -54,7 +54,7 @@ pub fn holder(text: &str) -> Holder {
 
 pub fn fingerprint(directory: &Path, who: &str) -> Fingerprint {
     let path = directory.join(format!("{who}.pem"));
-    Certificate::read_all(&path).expect("a certificate")[0].fingerprint
+    Certificate::read_all(&path).expect("a certificate")[0].key_fingerprint
 }
 
 pub fn revoked(directory: &Path, whom: &[Fingerprint]) -> Revoked {
@@ -267,9 +267,11 @@ async fn a_revoked_client_is_turned_away_and_told_why() {
         .await
         .expect("the unnamed one is in");
 
-    // A new key and certificate of the same name are another matter.
-    set.replace(&holder("client:alice"), set.life(30))
-        .expect("replaced");
+    // Another certificate of the same key does not help her, and a new key does.
+    let alice_again = holder("client:alice");
+    set.renew(&alice_again, set.life(30)).expect("renewed");
+    refused(client("client-alice", 6)).await;
+    set.replace(&alice_again, set.life(30)).expect("replaced");
     connects(client("client-alice", 5))
         .await
         .expect("she is in again");
@@ -305,7 +307,9 @@ async fn a_revoked_replica_is_refused_by_those_that_dial_it_and_those_it_dials()
     assert_eq!(two.links_up(), 0);
 
     // A link that is up ends when its certificate is revoked.
-    let list = revoked(directory, &[fingerprint(directory, "replica-3")]);
+    // Lists of earlier releases name the whole certificate.
+    let whole = Certificate::read_all(&directory.join("replica-3.pem")).expect("a certificate");
+    let list = revoked(directory, &[whole[0].fingerprint]);
     let current = one.renewal().identity().expect("it runs");
     one.renewal()
         .renew(current.with_revoked(list))

@@ -40,6 +40,8 @@ pub struct Listed {
     pub names: Vec<String>,
     /// SHA-256.
     pub fingerprint: String,
+    /// SHA-256 of the public key. This is the line that revokes it.
+    pub key_fingerprint: String,
     /// In seconds since 1970.
     pub not_before: u64,
     pub not_after: u64,
@@ -88,6 +90,7 @@ fn listed(path: &Path, certificate: &Certificate, now: u64) -> Listed {
         issuer: certificate.issuer.clone(),
         names: certificate.names.clone(),
         fingerprint: certificate.fingerprint.to_string(),
+        key_fingerprint: certificate.key_fingerprint.to_string(),
         not_before: certificate.not_before,
         not_after: certificate.not_after,
         expires_s: certificate.expires_in(now),
@@ -105,7 +108,7 @@ pub struct Certificates {
     pub cert: PathBuf,
     /// Its private key. Refused if others can read it.
     pub key: PathBuf,
-    /// Fingerprints of certificates that are not trusted any more. If this is left out, it is `revoked.txt` beside
+    /// Fingerprints of keys that are not trusted any more. If this is left out, it is `revoked.txt` beside
     /// `ca`, which need not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revoked: Option<PathBuf>,

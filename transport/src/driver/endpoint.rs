@@ -25,7 +25,6 @@ use super::reassembly::Reassembly;
 use super::received::Received;
 use crate::arrivals::Arrivals;
 use crate::calls::Calls;
-use crate::certificate::Fingerprint;
 use crate::close::CloseCode;
 use crate::counters::Counters;
 use crate::endpoint;
@@ -375,9 +374,9 @@ impl Endpoint {
             let Some(leaf) = peer_certificate(&connection.quic) else {
                 continue;
             };
-            if revoked.contains(&leaf) {
+            if let Some(fingerprint) = revoked.find(&leaf) {
                 self.counters.revoked_connections.add(1);
-                let reason = format!("the certificate {} is revoked", Fingerprint::of(&leaf));
+                let reason = format!("the certificate is revoked, as {fingerprint}");
                 let address = connection.quic.remote_address();
                 tracing::warn!("the connection to {address} is closed: {reason}");
                 self.close_one(at, End::Closed(CloseCode::Revoked, reason));
