@@ -24,12 +24,14 @@ const ID_BYTES: usize = 8;
 /// The transport parameter that repeats the source connection id. Servers require it.
 const INITIAL_SOURCE_CONNECTION_ID: u8 = 0x0f;
 const FRAME_CRYPTO: u8 = 0x06;
+/// CONNECTION_CLOSE with the code APPLICATION_ERROR, no frame type and no reason.
+const FRAME_CLOSE: [u8; 4] = [0x1c, 0x0c, 0, 0];
 
 /// Creates first packets that a server must process. Each belongs to a different connection and contains the same
-/// valid ClientHello.
+/// frame, usually a valid ClientHello.
 pub struct FirstPackets {
     suite: Suite,
-    hello: Vec<u8>,
+    frame: Vec<u8>,
     written: u64,
     salt: u32,
 }
@@ -56,10 +58,11 @@ impl FirstPackets {
             ClientConnection::new(Arc::new(config), Version::V1, name, parameters).expect("TLS");
         let mut hello = Vec::new();
         client.write_hs(&mut hello);
+        let length = (0x4000 | hello.len() as u16).to_be_bytes();
         let suite = TLS13_AES_128_GCM_SHA256.tls13().expect("of TLS 1.3");
         FirstPackets {
             suite: suite.quic_suite().expect("QUIC's own suite"),
-            hello,
+            frame: [&[FRAME_CRYPTO, 0], &length, &hello[..]].concat(),
             written: 0,
             salt,
         }
@@ -84,9 +87,7 @@ impl FirstPackets {
         packet.extend([0; NUMBER_BYTES]);
         let header = packet.clone();
 
-        packet.extend([FRAME_CRYPTO, 0]);
-        packet.extend((0x4000 | self.hello.len() as u16).to_be_bytes());
-        packet.extend(&self.hello);
+        packet.extend(&self.frame);
         assert!(
             packet.len() + TAG_BYTES <= PACKET_BYTES,
             "the ClientHello does not fit one packet"
@@ -139,6 +140,12 @@ impl Flood {
             sent: 0,
             answered: 0,
         })
+    }
+
+    /// Each packet ends its connection instead of beginning TLS.
+    pub fn hanging_up(mut self) -> Flood {
+        self.packets.frame = FRAME_CLOSE.to_vec();
+        self
     }
 
     /// Sends a packet from the next port. If the kernel does not accept it, it is lost, as on any network.

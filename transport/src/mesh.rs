@@ -43,6 +43,8 @@ const REFUSALS_IN_A_ROW: u32 = 16;
 /// The interval between attempts to reach one peer that does not answer. On a path for which the timers are suitable,
 /// the first attempt is answered before the second.
 const CALLS_AT_A_TIME: u32 = 5;
+/// Connections of neither a client nor a link. Quinn keeps a failed handshake for up to a minute after its permit is gone.
+const UNUSED_MAX: usize = 256;
 /// The interval between lookups of the peers that initiate their connections to this replica.
 const EXPECT_AGAIN: Duration = Duration::from_secs(10);
 
@@ -298,9 +300,15 @@ impl Mesh {
     fn answer(&self, call: Call<Incoming>) -> Option<(Connecting, SocketAddr, HandshakePermit)> {
         let incoming = call.incoming;
         let address = incoming.remote_address();
+        let used = self.gateway.clients() + self.links_up();
+        let unused = self.endpoint.open_connections().saturating_sub(used);
         let verdict = match incoming.remote_address_validated() {
             true if call.is_outdated => Verdict::Ignore,
             false if call.is_outdated => Verdict::Prove,
+            true if unused >= UNUSED_MAX && !self.limiter.is_peer_address(address) => {
+                Verdict::Ignore
+            }
+            false if unused >= UNUSED_MAX / 2 => Verdict::Prove,
             proven => self.limiter.decide(HandshakeRequest {
                 address,
                 proven,

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::wire::client::ClientMessage;
-use synod_transport::{Cipher, Limits, RawClient, Resolver, Terms, TransportConfig, memory_budget};
+use synod_transport::{
+    Cipher, Flood, Limits, RawClient, Resolver, Terms, TransportConfig, memory_budget,
+};
 
 /// Names the directory of the certificates, and says that this is the replica.
 const ROLE: &str = "SYNOD_BUDGET_TEST_DIRECTORY";
@@ -210,17 +212,39 @@ async fn a_client_that_says_nothing_takes_no_more_than_the_budget_has_for_it() {
         clients.push(connect(&cluster, &replica).await);
     }
     let each = (held() - before) / IDLE as u64;
-    let budget = memory_budget(&limits(), 0);
-    let reserved = budget
-        .iter()
-        .find(|(name, _)| *name == "clients_connections");
-    let (_, reserved) = reserved.expect("clients have connections");
-    let reserved = reserved / limits().clients_max as u64;
+    let reserved = reserved("clients_connections") / limits().clients_max as u64;
     assert!(each <= reserved, "{each} bytes, {reserved} are reserved");
     assert!(
         each >= reserved / 4,
         "{each} bytes, {reserved} are reserved"
     );
+}
+
+/// Such a caller has a place for no time at all, while QUIC would keep its connection for seconds.
+#[tokio::test]
+async fn strangers_that_hang_up_at_once_leave_little_behind() {
+    const CALLS: u64 = 6_000;
+    let cluster = Cluster::new(1);
+    let replica = Replica::start(&cluster);
+    let _first = connect(&cluster, &replica).await;
+    let bare = replica.peak_bytes();
+    let flood = Flood::new(replica.address, 8, 1).expect("free ports");
+    let mut flood = flood.hanging_up();
+    while flood.sent < CALLS {
+        flood.send();
+        flood.send();
+        tokio::time::sleep(Duration::ZERO).await;
+    }
+    let _later = connect(&cluster, &replica).await;
+    let grown = replica.peak_bytes() - bare;
+    let reserved = reserved("handshakes");
+    assert!(grown <= reserved, "{grown} bytes, {reserved} are reserved");
+}
+
+fn reserved(purpose: &str) -> u64 {
+    let budget = memory_budget(&limits(), 0);
+    let found = budget.iter().find(|(name, _)| *name == purpose);
+    found.expect(purpose).1
 }
 
 fn unfinished() -> Vec<u8> {

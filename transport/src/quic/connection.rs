@@ -60,6 +60,9 @@ struct Handshake {
     /// A packet that has overtaken the end of the handshake.
     early: Option<((SocketAddr, Option<EcnCodepoint>), BytesMut)>,
     lost: Option<ConnectionError>,
+    /// When a caller's handshake had failed, and nothing was left to tell it. Quinn would keep the connection for as long as the caller
+    /// chooses, which may be a minute, and nothing counts it any more.
+    ended_at: Option<Instant>,
 }
 
 struct Facts {
@@ -82,6 +85,7 @@ impl Connection {
                 settings,
                 early: None,
                 lost: None,
+                ended_at: None,
             })),
             is_new: false,
             is_over: false,
@@ -159,7 +163,7 @@ impl Connection {
         }
         match &self.established {
             Some(established) => _ = self.handshake.take_if(|_| established.is_confirmed),
-            None => self.is_over = handshake.quinn.is_drained(),
+            None => self.is_over = handshake.quinn.is_drained() || handshake.ended_at.is_some(),
         }
     }
 
@@ -183,10 +187,14 @@ impl Connection {
         packets_max: usize,
         buffer: &mut Vec<u8>,
     ) -> Option<Transmit> {
-        if let Some(handshake) = &mut self.handshake
-            && let Some(transmit) = handshake.quinn.poll_transmit(now, packets_max, buffer)
-        {
-            return Some(transmit);
+        if let Some(handshake) = &mut self.handshake {
+            let quinn = &mut handshake.quinn;
+            if let Some(transmit) = quinn.poll_transmit(now, packets_max, buffer) {
+                return Some(transmit);
+            }
+            if self.established.is_none() && quinn.is_closed() && quinn.side().is_server() {
+                handshake.ended_at = Some(now);
+            }
         }
         let time = self.time(now);
         self.established
@@ -202,7 +210,7 @@ impl Connection {
         match self
             .handshake
             .as_mut()
-            .and_then(|it| it.quinn.poll_timeout())
+            .and_then(|it| it.ended_at.or_else(|| it.quinn.poll_timeout()))
         {
             Some(theirs) => Some(ours.map_or(theirs, |ours| ours.min(theirs))),
             None => ours,
