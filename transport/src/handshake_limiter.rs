@@ -108,8 +108,8 @@ impl HandshakeLimiter {
             Caller::Stranger => self.limits.stranger_handshakes_max,
         };
         if !request.proven && taken.all >= places.div_ceil(4) {
-            return match (caller, request.gateway_full) {
-                (Caller::Stranger, true) => Verdict::Refuse,
+            return match caller {
+                Caller::Stranger if request.gateway_full && taken.all >= places => Verdict::Refuse,
                 _ => Verdict::Prove,
             };
         }
@@ -300,6 +300,16 @@ mod tests {
             .collect();
         assert_eq!(held.len(), 8);
         assert!(accept(&limiter, decide("[2001:db8:1::1]:9", true, false)).is_some());
+    }
+
+    #[test]
+    fn while_the_gateway_is_full_a_forger_leaves_a_place_to_those_that_prove_their_address() {
+        let limiter = limiter();
+        let _forged = accept(&limiter, decide("192.0.2.1:9", false, true)).expect("free");
+        let moved = |proven| decide("192.0.2.7:9", proven, true);
+        assert!(matches!(limiter.decide(moved(false)), Verdict::Prove));
+        let _second = accept(&limiter, moved(true)).expect("free");
+        assert!(matches!(limiter.decide(moved(false)), Verdict::Refuse));
     }
 
     #[test]
