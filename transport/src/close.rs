@@ -20,6 +20,8 @@ pub enum CloseCode {
     ClientsMax = 6,
     /// The certificate was revoked during the connection.
     Revoked = 7,
+    /// The Hello did not come in time.
+    Late = 8,
 }
 
 impl CloseCode {

@@ -140,7 +140,7 @@ impl HandshakeError {
         match self {
             HandshakeError::Hello(_) => CloseCode::Hello,
             HandshakeError::Certificate { .. } | HandshakeError::Expired => CloseCode::Certificate,
-            HandshakeError::TimedOut(_) => CloseCode::Shutdown,
+            HandshakeError::TimedOut(_) => CloseCode::Late,
             _ => CloseCode::Violation,
         }
     }

@@ -23,6 +23,8 @@ const REPLICA: &[u8] = b"synod-replica/19";
 const HELLO: u64 = 1;
 const CERTIFICATE: u64 = 2;
 const VIOLATION: u64 = 3;
+/// Code of a close because the Hello did not come in time.
+const LATE: u64 = 8;
 
 /// What a certificate's owner needs, as the files of `who` hold it.
 struct Papers {
@@ -294,8 +296,9 @@ async fn streams_that_stay_silent_end_with_the_handshake() {
     }
     let failures = || counter(&door.network, metrics::HANDSHAKE_FAILURES);
     until("both are given up", || failures() >= 2).await;
-    guard("the client ends", client.closed()).await;
-    guard("the replica ends", replica.closed()).await;
+    // Neither may conclude that the process is ending.
+    assert_eq!(closed(&client).await, LATE);
+    assert_eq!(closed(&replica).await, LATE);
     assert_eq!(door.network.links_up(), 0);
     door.still_works().await;
 }
