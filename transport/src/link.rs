@@ -138,7 +138,8 @@ impl Link {
         let mut tasks = JoinSet::new();
         for ((lane, stream), queue) in Lane::ALL.into_iter().zip(peer.lanes).zip(&up.lanes) {
             let (link, queue) = (Arc::clone(self), Arc::clone(queue));
-            tasks.spawn(async move { link.write(lane, stream, &queue).await });
+            let writing = connection.clone();
+            tasks.spawn(async move { link.write((lane, stream), &queue, &writing).await });
         }
         let link = Arc::clone(self);
         let control = peer.control;
@@ -197,17 +198,19 @@ impl Link {
         was_current
     }
 
-    async fn write(&self, lane: Lane, mut stream: SendStream, queue: &OutQueue) {
+    async fn write(
+        &self,
+        (lane, mut stream): (Lane, SendStream),
+        queue: &OutQueue,
+        connection: &Connection,
+    ) {
         let written = |rest| {
             if lane == Lane::Data && rest == 0 && queue.take_dropped() {
                 self.inbox.push_link_ready(self.peer);
             }
         };
         let error = queue.write_to(&mut stream, written).await;
-        tracing::debug!(
-            "writing lane {lane:?} to replica {} ended: {error}",
-            self.peer.0
-        );
+        self.violation(connection, &error.to_string());
     }
 
     /// Data and Bulk may be opened in either order, but only once each.
@@ -247,8 +250,9 @@ impl Link {
                 Err(FrameReadError::Finished) => {
                     return self.violation(connection, "the peer ended a lane");
                 }
-                // The connection has ended, which run() notices as well.
-                Err(FrameReadError::Stream(_)) => return,
+                Err(FrameReadError::Stream(error)) => {
+                    return self.violation(connection, &error.to_string());
+                }
             }
             let bytes: usize = frames.iter().map(Bytes::len).sum();
             traffic.add(frames.len() as u64, bytes as u64);

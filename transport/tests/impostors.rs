@@ -13,7 +13,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use synod_transport::metrics;
 use synod_transport::{Limits, PROTOCOL_VERSION, replica_name};
 
@@ -109,8 +109,9 @@ fn hello_of(version: u16, replica: u8) -> Vec<u8> {
     content.extend(version.to_le_bytes());
     content.extend(CLUSTER.0.to_le_bytes());
     content.push(replica);
-    // No founders, no state machine and no limits, as a client.
-    content.extend([0; 1 + 8 + 12]);
+    content.push(if replica == 0 { 0 } else { REPLICAS_MAX });
+    // No state machine and no limits.
+    content.extend([0; 8 + 12]);
     let mut frame = (content.len() as u32).to_le_bytes().to_vec();
     frame.extend(content);
     frame
@@ -322,4 +323,19 @@ async fn a_full_gateway_has_room_for_peers() {
     let (_one, _inbox_one) = cluster.start(1);
     linked(&network, 1).await;
     assert_eq!(first.close_reason(), None);
+}
+
+/// Otherwise the link would stay up, and nothing would ever come on that lane.
+#[tokio::test]
+async fn a_peer_that_resets_a_lane_loses_its_link() {
+    let door = Door::open();
+    let (_endpoint, connection) = dial(&door.cluster, "replica-1", REPLICA).await;
+    let mut control = guard("a stream", connection.open_uni())
+        .await
+        .expect("open");
+    let greeting = [&b"C"[..], &hello(1)].concat();
+    control.write_all(&greeting).await.expect("written");
+    linked(&door.network, 1).await;
+    control.reset(0_u8.into()).expect("it is open");
+    assert_eq!(closed(&connection).await, VIOLATION);
 }
