@@ -290,8 +290,6 @@ impl Gateway {
         let refused = refusal.map_err(|error| error.to_string())?;
         match queue.push(&refused, &Bytes::new()) {
             Pushed::First | Pushed::Queued => queue.flush(),
-            // If a client sends without reading its refusals, it is disconnected when the next reply is queued.
-            // Nothing is lost here.
             Pushed::Full | Pushed::Closed => return Err("refusals are not read".to_owned()),
         }
         self.relieve(&mut self.lock());
@@ -299,6 +297,10 @@ impl Gateway {
     }
 
     fn violation(&self, connection: &Connection, reason: &str) {
+        // It may just have been disconnected as too slow.
+        if connection.close_reason().is_some() {
+            return;
+        }
         self.counters.protocol_violations.add(1);
         self.log.warn(format!(
             "the client at {} broke the protocol and is disconnected: {reason}",
