@@ -158,8 +158,11 @@ pub fn memory_budget(limits: &Limits, peers: usize) -> Vec<(&'static str, u64)> 
     let handshakes = limits.peer_handshakes_max + limits.stranger_handshakes_max;
     let each = [
         ("links", peers * link),
-        // A reader may receive one more frame than there was room for.
-        ("inbox", inbox + peers * limits.frame_bytes_max),
+        // The reader of each lane may receive one more frame than there was room for.
+        (
+            "inbox",
+            inbox + peers * Lane::ALL.len() * limits.frame_bytes_max,
+        ),
         ("handshakes", handshakes * CONNECTION_STATE_BYTES),
         ("reassembly", REASSEMBLY_BYTES_MAX),
         ("clients_queue_bytes_max", limits.clients_queue_bytes_max),
