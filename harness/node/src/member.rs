@@ -377,6 +377,12 @@ fn warn_of_losses(replica: &synod_engine::replica::Replica) {
             replica.slots_missing(),
             replica.commit_index()
         );
+        if replica.config().voters.len() == 1 {
+            tracing::warn!(
+                "no other replica is known to vote: unless one was added since, nobody has these slots, and this \
+                 replica will not serve until its data directory is restored from a backup"
+            );
+        }
     }
     let config = replica.config();
     if !config.voters.contains(config.replica) {
