@@ -172,6 +172,8 @@ impl Replica {
                 let lsn = self.persist.append(now, record, out);
                 self.slots.accept(slot, ballot, value, lsn);
                 self.acceptor.hold_accepted(slot, lsn);
+                // Even if a later leader is known: no slot that the record calls chosen may be written again.
+                self.advance_to(now, told, out);
             }
             AcceptVerdict::Duplicate => {
                 self.release(now, out);
@@ -206,7 +208,11 @@ impl Replica {
         let commit_index = self.slots.commit_index();
         let (ballot, chosen) = self.learner.by_leader();
         let through = chosen.min(self.acceptor.received(ballot, commit_index));
-        if through > commit_index {
+        self.advance_to(now, through, out);
+    }
+
+    fn advance_to(&mut self, now: Time, through: Slot, out: &mut Output) {
+        if through > self.slots.commit_index() {
             self.slots.advance(through, out);
             self.learner.progressed(now, through);
             self.follow_voters(now);

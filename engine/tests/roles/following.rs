@@ -129,6 +129,18 @@ fn a_promise_that_rises_without_a_value_has_a_record_of_its_own() {
     assert_eq!(one.records.len(), 2);
 }
 
+/// The newest record of a slot is what peers get as its chosen value.
+#[test]
+fn what_a_record_calls_chosen_is_never_written_again() {
+    let mut one = One::new(config(5));
+    one.receive(4, leading(ballot(3, 4), 1));
+    one.receive(2, accept(ballot(1, 2), 1, 1, value("v")));
+    one.receive(2, accept(ballot(1, 2), 2, 1, value("w")));
+    one.receive(3, accept(ballot(2, 3), 1, 0, value("stale")));
+    let is_value = |record: &&Record| matches!(record, Record::Accepted(_));
+    assert_eq!(one.records.iter().filter(is_value).count(), 2);
+}
+
 #[test]
 fn a_record_tells_which_of_the_earlier_slots_are_chosen() {
     let mut one = One::new(config(3));
