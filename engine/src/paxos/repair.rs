@@ -8,7 +8,8 @@
 //! was lost is never treated as "nothing accepted".
 //!
 //! Slots may have been chosen at a ballot that this replica never promised, and its commit index does not cover them yet.
-//! A deposed leader can then replace their records. So a chosen slot for which a value is accepted is missing as well.
+//! A deposed leader could then replace their records. So no value is accepted for a slot that can be read back, and
+//! one that is accepted for a missing slot does not show what was chosen.
 
 use std::collections::{BTreeMap, BTreeSet};
 

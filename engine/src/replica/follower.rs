@@ -115,7 +115,8 @@ impl Replica {
         let ahead = if own {
             AheadLimit::NONE
         } else {
-            AheadLimit::of(&self.config, self.persist.has_room())
+            let has_room = self.persist.has_room() && !self.will_read_back(accept.slot);
+            AheadLimit::of(&self.config, has_room)
         };
         let promised = self.acceptor.promised();
         if !own && ballot > promised && !self.persist.has_room_for_promise() {
@@ -166,9 +167,6 @@ impl Replica {
                     commit_index: self.slots.commit_index().max(told),
                     ..accept
                 });
-                if let Some(repair) = &mut self.repair {
-                    repair.distrust(slot);
-                }
                 let lsn = self.persist.append(now, record, out);
                 self.slots.accept(slot, ballot, value, lsn);
                 self.acceptor.hold_accepted(slot, lsn);

@@ -17,6 +17,12 @@ impl Replica {
             .sum()
     }
 
+    /// Whether the WAL has the chosen value of a slot above the commit index. No other record of it may be written.
+    pub(super) fn will_read_back(&self, slot: Slot) -> bool {
+        let repair = self.repair.as_ref();
+        repair.is_some_and(|repair| repair.readable_through(slot).is_some())
+    }
+
     /// Advances the repair: with values from this replica's own WAL if it has them, otherwise from a peer.
     pub(super) fn catch_up(&mut self, now: Time, patience_ns: u64, out: &mut Output) {
         if self.download.is_some() {
@@ -61,6 +67,7 @@ impl Replica {
         for value in values {
             if slot == self.slots.commit_index().next() && repair.readable_through(slot).is_some() {
                 self.slots.choose(slot, value, Lsn::ZERO, out);
+                self.acceptor.caught_up(slot, Lsn::ZERO);
                 self.counters.slots_recalled += 1;
             }
             slot = slot.next();

@@ -8,7 +8,8 @@ use synod_engine::replica::{Input, Replay};
 
 use super::ballot;
 use super::one::{
-    ME, One, accept, chosen, config, fetch, heartbeat, leading, prepare, promise, to, value,
+    ME, One, accept, accepted, chosen, config, fetch, heartbeat, leading, prepare, promise, to,
+    value,
 };
 use super::readmission::{NEW, OLD, learn};
 
@@ -205,28 +206,34 @@ fn every_missing_slot_is_counted() {
 #[test]
 fn what_the_present_leader_sent_meanwhile_is_newer_than_what_was_open() {
     let mut one = with_a_hole();
-    for (slot, text) in (2..).zip(["b", "c", "d", "new"]) {
-        one.receive(3, accept(NEW, slot, slot - 1, value(text)));
-    }
+    one.receive(3, accept(NEW, 2, 1, value("b")));
+    one.receive(3, accept(NEW, 3, 2, value("c")));
+    one.at(200).tick();
+    recall(&mut one, 3, &["c", "d"]);
+    // The leader may need this replica to choose them again.
+    let repeated = one.receive(3, accept(NEW, 3, 2, value("c")));
+    assert!(
+        repeated.contains(&to(&[3], accepted(NEW, 4))),
+        "{repeated:?}"
+    );
+    one.receive(3, accept(NEW, 5, 4, value("new")));
     assert!(one.replica.may_promise());
     let newest = ballot(3, 2);
-    one.at(300);
+    one.at(600);
     let tells = [to(&[2], promise(newest, 4, &[(5, NEW, "new")]))];
     assert_eq!(one.receive(2, prepare(newest)), tells);
 }
 
 /// Slots 2 to 4 were chosen at a ballot that this replica never promised, so it still accepts what a deposed leader sends.
 #[test]
-fn a_value_that_replaces_a_chosen_one_is_not_read_back() {
+fn the_record_of_a_chosen_slot_is_not_replaced_before_it_is_read_back() {
     let mut one = with_a_hole();
     one.receive(2, accept(OLD, 2, 1, value("stale")));
     one.receive(2, accept(OLD, 3, 1, value("stale")));
+    assert_eq!(one.records.len(), 1, "only that of the missing slot");
     one.receive(3, chosen(2, &["b"]));
-    recall(&mut one, 3, &["stale", "d"]);
-    assert_eq!(one.replica.commit_index(), Slot(2));
-    one.receive(3, chosen(3, &["c"]));
     one.at(200).tick();
-    assert_eq!(one.reads, [read(4, 4)]);
+    assert_eq!(one.reads, [read(3, 4)]);
 }
 
 #[test]
@@ -313,7 +320,7 @@ fn a_settled_question_is_not_asked_again_after_another_restart() {
     );
     assert!(again(&[SETTLED]).replica.may_promise());
     // Nothing that the settling leader proposes is lost, neither before nor after it settles the question.
-    let accepted = |slot, text| {
+    let record = |slot, text| {
         Record::Accepted(Accept {
             ballot: NEW,
             slot: Slot(slot),
@@ -321,7 +328,7 @@ fn a_settled_question_is_not_asked_again_after_another_restart() {
             value: value(text),
         })
     };
-    let mut one = again(&[accepted(2, "b"), SETTLED, accepted(3, "c")]);
+    let mut one = again(&[record(2, "b"), SETTLED, record(3, "c")]);
     one.at(300);
     let newest = ballot(3, 2);
     let told = promise(newest, 1, &[(2, NEW, "b"), (3, NEW, "c")]);
