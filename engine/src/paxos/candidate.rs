@@ -120,7 +120,9 @@ impl Candidate {
         self.promises
             .iter()
             .filter(|promised| {
+                // A disk only promises when it holds the slot that admitted it.
                 members.voters().contains(promised.replica)
+                    && promised.commit_index >= members.since(promised.replica)
                     && promised.incarnation == self.incarnation(promised.replica, members)
             })
             .copied()
@@ -128,9 +130,9 @@ impl Candidate {
 
     fn incarnation(&self, replica: ReplicaId, members: &Members) -> Incarnation {
         self.accepted
-            .values()
+            .range(members.since(replica).next()..)
             .rev()
-            .filter_map(|(_, value)| Readmission::decode(value))
+            .filter_map(|(_, (_, value))| Readmission::decode(value))
             .find(|readmission| readmission.replica == replica)
             .map_or(members.incarnation(replica), |latest| latest.incarnation)
     }

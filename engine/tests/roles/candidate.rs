@@ -135,6 +135,38 @@ fn a_readmission_voids_the_earlier_promise_of_that_replica_only() {
     assert_eq!(progress(&candidate, 0), Phase1::Recovered(values));
 }
 
+/// Replica 3 has lost its disk twice. The candidate has fetched the second readmission since the promises came.
+#[test]
+fn a_readmission_that_the_log_has_superseded_does_not_make_its_promise_count() {
+    let readmission = |incarnation| Readmission {
+        replica: ReplicaId(3),
+        incarnation: Incarnation(incarnation),
+    };
+    let mut members = Members::founding(3);
+    members.note(Slot(5), &readmission(5).encode());
+    members.note(Slot(9), &readmission(6).encode());
+    // The first one was chosen. A deposed leader may also have proposed it once more.
+    for slot in [5, 10] {
+        let mut own = promise(4, 1);
+        own.accepted.push(AcceptedValue {
+            slot: Slot(slot),
+            ballot: ballot(1, 2),
+            value: readmission(5).encode(),
+        });
+        let mut candidate = Candidate::new(ballot(9, 1), Time(0));
+        candidate.on_promise(Time(0), ReplicaId(1), own);
+        let of = |incarnation, commit_index| Promise {
+            incarnation: Incarnation(incarnation),
+            ..promise(commit_index, 1)
+        };
+        candidate.on_promise(Time(0), ReplicaId(3), of(5, 5));
+        assert_eq!(candidate.promised(&members), ReplicaSet::first(1));
+        candidate.on_promise(Time(0), ReplicaId(3), of(6, 9));
+        let counts = candidate.promised(&members).contains(ReplicaId(3));
+        assert_eq!(counts, slot == 5);
+    }
+}
+
 #[test]
 #[should_panic(expected = "another ballot")]
 fn a_promise_for_another_ballot_is_none() {
