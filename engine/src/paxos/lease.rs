@@ -66,6 +66,7 @@ pub struct Leases {
     confirmed: Confirmation,
     /// When that was, or the start.
     confirmed_at: Time,
+    started: Time,
     /// While this replica leads: until when earlier leaders may still answer from leases.
     others_until: Option<Time>,
     /// Whether this leader has proposed its terms.
@@ -77,6 +78,7 @@ impl Leases {
         Leases {
             confirmed: Confirmation::default(),
             confirmed_at: now,
+            started: now,
             others_until: None,
             has_proposed_terms: false,
         }
@@ -90,10 +92,16 @@ impl Leases {
 
     /// For a promise. While nobody has leases (`hold_ns` is zero), promises do not depend on the clock.
     pub fn granted(&self, now: Time, hold_ns: u64) -> Granted {
+        // Before its start, it may have confirmed a later question than the one that it knows.
+        let is_last = now.since(self.started) >= hold_ns;
         match hold_ns {
             0 => Granted::default(),
             _ => Granted {
-                confirmed: self.confirmed,
+                confirmed: if is_last {
+                    self.confirmed
+                } else {
+                    Confirmation::default()
+                },
                 ago_ns: now.since(self.confirmed_at),
             },
         }
@@ -119,6 +127,22 @@ impl Leases {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// An old question that reaches it then must not look like the last one that it has confirmed.
+    #[test]
+    fn an_acceptor_names_no_question_while_one_from_before_its_start_may_count() {
+        let mut leases = Leases::new(Time(1_000));
+        let question = Confirmation {
+            number: 3,
+            ..Confirmation::default()
+        };
+        leases.confirm(Time(1_100), question);
+        let named = |now| leases.granted(Time(now), 500).confirmed;
+        assert_eq!(
+            [1_499, 1_500].map(named),
+            [Confirmation::default(), question]
+        );
+    }
 
     #[test]
     fn an_acceptor_that_has_just_started_may_have_confirmed_somebody_until_then() {
