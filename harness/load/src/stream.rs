@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::{Buf, Bytes, BytesMut};
 use rustls::Connection;
+use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
@@ -39,6 +40,8 @@ pub struct Frames {
     frame_bytes_max: usize,
     /// What was read and not cut yet, as it was before it was encrypted.
     buffer: BytesMut,
+    /// How long frames have lately been at most. One that does not fit into the rest of a block is copied.
+    expected_bytes: usize,
     /// As it comes from the socket.
     encrypted: Vec<u8>,
 }
@@ -60,6 +63,7 @@ pub async fn open(
         stream: Arc::clone(&stream),
         frame_bytes_max,
         buffer: BytesMut::new(),
+        expected_bytes: 0,
         encrypted: Vec::new(),
     };
     while stream.is_shaking_hands() {
@@ -213,6 +217,9 @@ impl Frames {
     pub async fn many(&mut self, frames: &mut Vec<Bytes>) -> io::Result<()> {
         loop {
             while let Some(frame) = cut(&mut self.buffer, self.frame_bytes_max)? {
+                self.expected_bytes = frame
+                    .len()
+                    .max(self.expected_bytes - self.expected_bytes / 8);
                 frames.push(frame);
             }
             if !frames.is_empty() {
@@ -237,15 +244,23 @@ impl Frames {
 
     /// Waits until more has arrived.
     pub async fn fill(&mut self) -> io::Result<()> {
+        // What was cut off keeps its block alive: a new block for each small read would be mostly empty memory.
+        let expected_bytes = if self.buffer.is_empty() {
+            self.expected_bytes
+        } else {
+            0
+        };
+        if self.buffer.capacity() - self.buffer.len() < READ_BYTES_MIN.max(expected_bytes) {
+            self.buffer.reserve(READ_BYTES.max(2 * self.expected_bytes));
+        }
         if self.stream.tls.is_some() {
             return self.fill_decrypted().await;
         }
-        // What was cut off keeps its block alive: a new block for each small read would be mostly empty memory.
-        if self.buffer.capacity() - self.buffer.len() < READ_BYTES_MIN {
-            self.buffer.reserve(READ_BYTES);
-        }
-        let socket = &self.stream.socket;
-        arrived(socket, || socket.try_read_buf(&mut self.buffer)).await?;
+        let (socket, room) = (
+            &self.stream.socket,
+            self.buffer.capacity() - self.buffer.len(),
+        );
+        arrived(socket, room, || socket.try_read_buf(&mut self.buffer)).await?;
         Ok(())
     }
 
@@ -253,7 +268,7 @@ impl Frames {
     async fn fill_decrypted(&mut self) -> io::Result<()> {
         self.encrypted.resize(READ_BYTES, 0);
         let stream = Arc::clone(&self.stream);
-        let count = arrived(&stream.socket, || {
+        let count = arrived(&stream.socket, READ_BYTES, || {
             stream.socket.try_read(&mut self.encrypted)
         })
         .await?;
@@ -283,18 +298,25 @@ impl Frames {
     }
 }
 
-/// Waits for something to read; the end of the stream is an error.
+/// Waits until `read`, which has so much `room`, finds something; the end of the stream is an error.
 async fn arrived(
     socket: &TcpStream,
+    room: usize,
     mut read: impl FnMut() -> io::Result<usize>,
 ) -> io::Result<usize> {
     loop {
         socket.readable().await?;
-        match read() {
-            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(count) => return Ok(count),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
+        let mut count = None;
+        let tried = socket.try_io(Interest::READABLE, || match *count.insert(read()?) {
+            // The socket is empty. Unless tokio hears that, the next call makes a system call to find out.
+            short if short < room => Err(io::ErrorKind::WouldBlock.into()),
+            full => Ok(full),
+        });
+        unless_blocked(tried)?;
+        match count {
+            Some(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Some(count) => return Ok(count),
+            None => {}
         }
     }
 }
@@ -309,7 +331,8 @@ fn cut(buffer: &mut BytesMut, frame_bytes_max: usize) -> io::Result<Option<Bytes
         return Err(io::Error::other(format!("a frame of {length} bytes")));
     }
     if rest.len() < length {
-        buffer.reserve(PREFIX_BYTES + length - buffer.len());
+        // With less to spare, the last read would move the frame once more.
+        buffer.reserve(PREFIX_BYTES + length - buffer.len() + READ_BYTES_MIN);
         return Ok(None);
     }
     buffer.advance(PREFIX_BYTES);
