@@ -1,6 +1,7 @@
 //! Phase 1: from a quorum of promises to the values that a new leader must propose again.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use crate::config::Timers;
 use crate::entry::Readmission;
@@ -124,17 +125,32 @@ impl Candidate {
                 members.voters().contains(promised.replica)
                     && promised.commit_index >= members.since(promised.replica)
                     && promised.incarnation == self.incarnation(promised.replica, members)
+                    && !self.may_be_replaced(promised)
             })
             .copied()
     }
 
+    /// Whether another disk may have been readmitted after the slots that this one holds. The highest readmission does not tell,
+    /// since a deposed leader may have left it there.
+    fn may_be_replaced(&self, promised: &Promiser) -> bool {
+        self.readmissions(promised.replica, promised.commit_index)
+            .any(|incarnation| incarnation != promised.incarnation)
+    }
+
     fn incarnation(&self, replica: ReplicaId, members: &Members) -> Incarnation {
-        self.accepted
-            .range(members.since(replica).next()..)
-            .rev()
-            .filter_map(|(_, (_, value))| Readmission::decode(value))
-            .find(|readmission| readmission.replica == replica)
-            .map_or(members.incarnation(replica), |latest| latest.incarnation)
+        let latest = self.readmissions(replica, members.since(replica)).last();
+        latest.unwrap_or(members.incarnation(replica))
+    }
+
+    /// The disks of a replica that are readmitted by values accepted above a slot, in slot order.
+    fn readmissions(&self, replica: ReplicaId, above: Slot) -> impl Iterator<Item = Incarnation> {
+        let values = self
+            .accepted
+            .range((Bound::Excluded(above), Bound::Unbounded));
+        let readmissions = values.filter_map(|(_, (_, value))| Readmission::decode(value));
+        readmissions
+            .filter(move |it| it.replica == replica)
+            .map(|it| it.incarnation)
     }
 
     /// Adds a promise for this ballot. A repeated one has no effect, since each replica counts once.

@@ -167,6 +167,34 @@ fn a_readmission_that_the_log_has_superseded_does_not_make_its_promise_count() {
     }
 }
 
+/// The earlier readmission is what a deposed leader has left in a higher slot.
+#[test]
+fn a_later_readmission_voids_a_promise_whatever_is_open_above_it() {
+    let mut own = promise(6, 1);
+    for (slot, incarnation) in [(7, 8), (8, 7)] {
+        let readmission = Readmission {
+            replica: ReplicaId(3),
+            incarnation: Incarnation(incarnation),
+        };
+        own.accepted.push(AcceptedValue {
+            slot: Slot(slot),
+            ballot: ballot(incarnation, 2),
+            value: readmission.encode(),
+        });
+    }
+    let mut candidate = Candidate::new(ballot(9, 1), Time(0));
+    candidate.on_promise(Time(0), ReplicaId(1), own);
+    let of_the_lost_disk = Promise {
+        incarnation: Incarnation(7),
+        ..promise(6, 1)
+    };
+    candidate.on_promise(Time(0), ReplicaId(3), of_the_lost_disk);
+    assert_eq!(
+        candidate.promised(&Members::founding(3)),
+        ReplicaSet::first(1)
+    );
+}
+
 #[test]
 #[should_panic(expected = "another ballot")]
 fn a_promise_for_another_ballot_is_none() {
