@@ -25,7 +25,7 @@
 //! A replica that was removed in slot *s* goes on to vote until it learns that a slot above *s* is chosen. Until then,
 //! the others might need it to find out that it was removed. A replica that is added begins to vote when it holds the
 //! slot that added it. It has never voted before, or its earlier votes ended with a removal that everyone who counts it
-//! knows of.
+//! knows of: a leader ignores a replica that was admitted in a slot of which it knows nothing.
 //!
 //! # Losing a disk
 //!

@@ -48,6 +48,28 @@ fn a_disk_of_before_acknowledges_nothing() {
     assert_eq!(one.count(metrics::FORMER_LIVES_IGNORED), 1);
 }
 
+/// While this leader stood still, another one has removed replica 3 and added it with an empty disk, which has promised nothing.
+#[test]
+fn a_disk_of_a_time_that_the_leader_does_not_know_acknowledges_nothing() {
+    let (mut one, own) = One::established(config(3));
+    one.step(Input::Entry(request(10).into()));
+    one.receive(3, since(2, accepted(own, 2)));
+    assert_eq!(one.replica.commit_index(), Slot(1));
+}
+
+/// An earlier leader may have had it chosen, and this one may need that replica to choose it again.
+#[test]
+fn a_disk_whose_readmission_the_leader_has_proposed_acknowledges_it() {
+    let (mut one, own) = One::established(config(3));
+    let incarnation = Incarnation(7);
+    one.receive(
+        3,
+        heartbeat(Ballot::ZERO, HeartbeatRole::Readmitting { incarnation }, 0),
+    );
+    one.receive(3, since(READMITTED, accepted(own, READMITTED)));
+    assert_eq!(one.replica.commit_index(), Slot(READMITTED));
+}
+
 #[test]
 fn a_disk_of_before_makes_no_quorum_for_a_leader() {
     for (said, leads) in [(0, false), (READMITTED, true)] {
