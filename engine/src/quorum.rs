@@ -36,6 +36,9 @@ impl Quorums {
     /// The sizes after the cluster has become one of `replicas`. Majorities remain majorities. Otherwise as many replicas
     /// choose a value as before, and the others follow from that.
     pub fn resized(&self, replicas: u8) -> Quorums {
+        if replicas == self.replicas {
+            return *self;
+        }
         if *self == Quorums::majority(self.replicas) {
             return Quorums::majority(replicas);
         }
@@ -136,6 +139,17 @@ mod tests {
         assert!(!quorums(3, 2, 0).intersect());
         assert!(quorums(4, 3, 2).intersect());
         assert!(quorums(5, 4, 2).intersect());
+    }
+
+    /// A replica that has just started has these sizes, so one that has seen the cluster grow and shrink must have them too.
+    #[test]
+    fn the_founding_number_of_replicas_has_the_founding_sizes() {
+        let generous = Quorums {
+            replicas: 3,
+            prepare: 3,
+            accept: 2,
+        };
+        assert_eq!(generous.resized(3), generous);
     }
 
     #[test]
