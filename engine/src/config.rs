@@ -194,6 +194,11 @@ pub enum ConfigError {
 }
 
 impl Config {
+    /// Whether this replica was told of any other one.
+    pub(crate) fn has_peers(&self) -> bool {
+        self.peers.iter().any(|peer| peer != self.replica)
+    }
+
     /// The default configuration of one replica in a cluster of `replicas`.
     pub fn new(replica: ReplicaId, replicas: u8, seed: u64) -> Config {
         Config {

@@ -7,6 +7,7 @@
 //!   cluster starts.
 //! - Otherwise it needs answers from so many peers that they include another member of every accept quorum that it may
 //!   have belonged to, and must first hold everything that those peers knew to be chosen when they answered.
+//! - The only founder needs no answer, but waits for a while if it was told of others, which may have been added since.
 //!
 //! This does not make a wiped disk safe: a peer that has restarted may no longer know who took part, and the newest
 //! values may be accepted but not yet known to be chosen. It detects what can be detected.
@@ -57,11 +58,14 @@ impl Newcomer {
         let chosen = self.answers.iter().flatten().max().copied();
         let chosen = chosen.unwrap_or(Slot::ZERO);
         let others = usize::from(config.replicas) - 1;
+        let waited = now.since(self.since) >= config.timers.election_timeout_ns;
+        if others == 0 {
+            return waited;
+        }
         let meets_all = usize::from(config.replicas - quorums.accept + 1).min(others);
         if answered >= meets_all && held >= chosen {
             return true;
         }
-        let waited = now.since(self.since) >= config.timers.election_timeout_ns;
         waited && chosen == Slot::ZERO && answered + 1 >= quorums.connected()
     }
 }

@@ -9,11 +9,11 @@ use super::Replica;
 
 impl Replica {
     /// Must be called at every start. A founding member that has never made a promise has no vote until its peers have
-    /// answered. A cluster of one has no peers to ask.
+    /// answered. A cluster of one has no peers to ask, unless it may have grown.
     pub fn begin_as_newcomer(&mut self, now: Time) {
         let never_voted = self.acceptor.incarnation() == Incarnation::FOUNDING
             && self.acceptor.promised() == Ballot::ZERO;
-        if never_voted && self.config.replicas > 1 {
+        if never_voted && (self.config.replicas > 1 || self.config.has_peers()) {
             self.newcomer = Some(Newcomer::new(now));
         }
     }

@@ -67,7 +67,7 @@ impl Replay {
 
     /// Whether there is no peer that could provide lost slots.
     pub fn is_alone(&self) -> bool {
-        self.slots.members().voters().len() == 1
+        self.slots.members().voters().len() == 1 && !self.config.has_peers()
     }
 
     /// The last slot covered by the snapshot.

@@ -1,7 +1,7 @@
 //! The first start of a replica, and one that only looks like it because its disk was emptied.
 
 use synod_engine::entry::Readmission;
-use synod_engine::ids::{Ballot, Incarnation, ReplicaId, Slot, Time};
+use synod_engine::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot, Time};
 use synod_engine::message::{HeartbeatRole, Known, Message, Record, Value};
 use synod_engine::metrics;
 
@@ -149,6 +149,19 @@ fn only_a_founding_member_without_a_promise_that_is_not_alone_asks() {
         value: value("a"),
     };
     assert!(arrives(3, 0, &[fetched]));
+}
+
+/// Its cluster may have grown, as after the restore of a backup.
+#[test]
+fn the_only_founder_gives_the_peers_that_it_was_told_of_time_to_answer() {
+    let mut grown = config(1);
+    grown.peers = ReplicaSet::first(3);
+    let mut one = One::restarted(grown, Incarnation::FOUNDING, |_, _| {});
+    one.replica.begin_as_newcomer(Time(0));
+    one.at(100).tick();
+    assert_eq!(one.records, []);
+    one.at(1_000).tick();
+    assert_eq!(one.records.first(), Some(&VOTE));
 }
 
 fn ask(one: &mut One, from: u8) -> (bool, u64) {

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use synod_engine::config::Config;
 use synod_engine::driver::Driver;
 use synod_engine::ids::{
-    ClientId, CommandNumber, Incarnation, Lsn, ReplicaId, SessionId, Slot, Time,
+    ClientId, CommandNumber, Incarnation, Lsn, ReplicaId, ReplicaSet, SessionId, Slot, Time,
 };
 use synod_engine::machine::LogMachine;
 use synod_engine::members::Members;
@@ -223,6 +223,21 @@ fn a_lone_replica_whose_wal_begins_later_needs_what_came_before() {
         let wanted = (!starts).then_some(RecoveryError::Trimmed { floor, covers });
         assert_eq!(error, wanted, "{floor}");
     }
+}
+
+/// Its cluster began with one replica, and the snapshot that says who was added is damaged.
+#[test]
+fn a_replica_that_was_told_of_peers_is_not_alone() {
+    let mut grown = config(1);
+    grown.peers = ReplicaSet::first(3);
+    let disk = DiskSummary {
+        trim_floor: Slot(9),
+        ..DiskSummary::default()
+    };
+    assert_eq!(
+        start(Recovery::new(grown, LogMachine::default()), disk).err(),
+        None
+    );
 }
 
 #[test]
