@@ -31,6 +31,8 @@ pub struct Repair {
     /// Chosen slots that are missing because a value was accepted for them again. That is the chosen one if the commit
     /// index of a later record covers it. Their number has the same bound.
     replaced: BTreeSet<Slot>,
+    /// The last slot whose record could not be read back. It may be readable after a restart.
+    unreadable: Option<Slot>,
     /// Whether a read from the WAL is under way.
     reading: bool,
 }
@@ -44,6 +46,7 @@ impl Repair {
             missing: BTreeMap::new(),
             open: BTreeMap::new(),
             replaced: BTreeSet::new(),
+            unreadable: None,
             reading: false,
         }
     }
@@ -142,8 +145,19 @@ impl Repair {
         }
     }
 
-    /// The newest record of `slot` is not to be read back, because it is unreadable or was replaced.
-    pub fn distrust(&mut self, slot: Slot) {
+    /// The record of `slot` in this replica's WAL turned out to be unreadable.
+    pub fn mark_unreadable(&mut self, slot: Slot) {
+        self.unreadable = Some(slot);
+        self.distrust(slot);
+    }
+
+    /// Whether the newest record of a slot has its chosen value, so that no other value may be written for it.
+    pub fn has_chosen_record(&self, slot: Slot) -> bool {
+        self.readable_through(slot).is_some() || self.unreadable == Some(slot)
+    }
+
+    /// The newest record of `slot` is not to be read back.
+    fn distrust(&mut self, slot: Slot) {
         if self.readable_through(slot).is_some() {
             self.missing.insert(slot, slot);
         }

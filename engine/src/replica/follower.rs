@@ -115,7 +115,9 @@ impl Replica {
         let ahead = if own {
             AheadLimit::NONE
         } else {
-            let has_room = self.persist.has_room() && !self.will_read_back(accept.slot);
+            let repair = self.repair.as_ref();
+            let is_taken = repair.is_some_and(|repair| repair.has_chosen_record(accept.slot));
+            let has_room = self.persist.has_room() && !is_taken;
             AheadLimit::of(&self.config, has_room)
         };
         let promised = self.acceptor.promised();

@@ -17,12 +17,6 @@ impl Replica {
             .sum()
     }
 
-    /// Whether the WAL has the chosen value of a slot above the commit index. No other record of it may be written.
-    pub(super) fn will_read_back(&self, slot: Slot) -> bool {
-        let repair = self.repair.as_ref();
-        repair.is_some_and(|repair| repair.readable_through(slot).is_some())
-    }
-
     /// Advances the repair: with values from this replica's own WAL if it has them, otherwise from a peer.
     pub(super) fn catch_up(&mut self, now: Time, patience_ns: u64, out: &mut Output) {
         if self.download.is_some() {
@@ -61,7 +55,7 @@ impl Replica {
         let next = self.slots.commit_index().next();
         if values.is_empty() && from == next && repair.readable_through(from).is_some() {
             self.counters.slots_unreadable += 1;
-            repair.distrust(from);
+            repair.mark_unreadable(from);
         }
         let mut slot = from;
         for value in values {

@@ -144,6 +144,10 @@ fn what_turns_out_to_be_unreadable_is_fetched_as_well() {
     fetch_the_missing_slot(&mut one);
     recall(&mut one, 3, &[]);
     assert_eq!(one.count(metrics::SLOTS_UNREADABLE), 1);
+    // After a restart, its record may be readable again, and must still be the newest.
+    let written = one.records.len();
+    one.receive(2, accept(OLD, 3, 2, value("stale")));
+    assert_eq!(one.records.len(), written);
     one.at(400).receive(2, leading(OLD, 4));
     assert_eq!(one.tick(), [to(&[2], fetch(3, 3))]);
     one.receive(2, chosen(3, &["c"]));

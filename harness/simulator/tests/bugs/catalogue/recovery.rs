@@ -114,7 +114,7 @@ pub const BUGS: &[Bug] = &[
         "values from before a hole are believed behind it",
         "what the hole may have replaced is reported as accepted",
         MEMORY,
-        &[edit(MENDING, "«self.open.clear();» let first", "")],
+        &[edit(MENDING, "«self.open.clear();» self.replaced", "")],
     ),
     Bug::blind(
         "a hole leaves what is in memory",
