@@ -302,12 +302,11 @@ impl Mesh {
         let address = incoming.remote_address();
         let used = self.gateway.clients() + self.links_up();
         let unused = self.endpoint.open_connections().saturating_sub(used);
+        let is_peer = self.limiter.is_peer_address(address);
         let verdict = match incoming.remote_address_validated() {
             true if call.is_outdated => Verdict::Ignore,
             false if call.is_outdated => Verdict::Prove,
-            true if unused >= UNUSED_MAX && !self.limiter.is_peer_address(address) => {
-                Verdict::Ignore
-            }
+            true if unused >= UNUSED_MAX && !is_peer => Verdict::Ignore,
             false if unused >= UNUSED_MAX / 2 => Verdict::Prove,
             proven => self.limiter.decide(HandshakeRequest {
                 address,

@@ -298,8 +298,15 @@ async fn streams_that_stay_silent_end_with_the_handshake() {
     let failures = || counter(&door.network, metrics::HANDSHAKE_FAILURES);
     until("both are given up", || failures() >= 2).await;
     // Neither may conclude that the process is ending.
-    assert_eq!(closed(&client).await, LATE);
-    assert_eq!(closed(&replica).await, LATE);
+    for connection in [client, replica] {
+        match guard("it ends", connection.closed()).await {
+            ConnectionError::ApplicationClosed(close) => {
+                assert_eq!(close.error_code.into_inner(), LATE)
+            }
+            // Its idle timeout is as long as the time for the Hello.
+            other => assert_eq!(other, ConnectionError::TimedOut),
+        }
+    }
     assert_eq!(door.network.links_up(), 0);
     door.still_works().await;
 }
