@@ -115,6 +115,8 @@ pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
 /// How long a value can become by [`Step::Append`]. Other commands are limited by their own length.
 pub const VALUE_BYTES_MAX: usize = 256 << 10;
+/// One command may append so many times to values of any length. Further appends fail if the values are long.
+pub const APPENDS_MAX: usize = 64;
 
 impl<'a> KvCommand<'a> {
     /// The key that the command concerns.

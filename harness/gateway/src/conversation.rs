@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use bytes::{Bytes, BytesMut};
-use synod_engine::machine::kv::{Outcomes, Step};
+use synod_engine::machine::kv::{APPENDS_MAX, Outcomes, Step};
 use synod_node::choices::Consistency;
 
 use crate::batch::{Batch, Part};
@@ -193,19 +193,21 @@ impl<'a> Conversation<'a> {
         batch: &mut Batch,
         add: impl FnOnce(&mut Draft) -> Result<Part, Complaint>,
     ) -> Obeyed {
-        let mark = batch.draft.mark();
+        let (mark, is_alone) = (batch.draft.mark(), batch.draft.steps() == 0);
         let part = add(&mut batch.draft);
+        let fits = batch.draft.bytes() <= self.shared.command_bytes_max()
+            && (is_alone || batch.draft.appends() <= APPENDS_MAX);
         match part {
-            Ok(part) if batch.draft.bytes() <= self.shared.command_bytes_max() => {
+            Ok(part) if fits => {
                 batch.push(self.protocol(), part);
                 return Ok(Next::Go);
             }
             _ => batch.draft.return_to(mark),
         }
         part?;
-        match batch.draft.steps() {
-            0 => Err(self.too_long()),
-            _ => Ok(Next::Repeat),
+        match is_alone {
+            true => Err(self.too_long()),
+            false => Ok(Next::Repeat),
         }
     }
 
@@ -239,7 +241,9 @@ impl<'a> Conversation<'a> {
         let transaction = self.transaction.take().expect("just seen");
         let bytes = transaction.draft.bytes() + self.watch.bytes();
         let is_alone = batch.draft.steps() == 0;
-        if !is_alone && batch.draft.bytes() + bytes > self.shared.command_bytes_max() {
+        let fits = batch.draft.bytes() + bytes <= self.shared.command_bytes_max()
+            && batch.draft.appends() + transaction.draft.appends() <= APPENDS_MAX;
+        if !is_alone && !fits {
             self.transaction = Some(transaction);
             return Ok(Next::Repeat);
         }

@@ -10,6 +10,7 @@ use crate::complaint::Complaint;
 pub struct Draft {
     bytes: BytesMut,
     steps: u32,
+    appends: usize,
     only_reads: bool,
 }
 
@@ -18,6 +19,7 @@ pub struct Draft {
 pub struct Mark {
     bytes: usize,
     steps: u32,
+    appends: usize,
     only_reads: bool,
 }
 
@@ -27,6 +29,7 @@ impl Draft {
         Draft {
             bytes: BytesMut::new(),
             steps: 0,
+            appends: 0,
             only_reads: true,
         }
     }
@@ -43,6 +46,7 @@ impl Draft {
             return Err(Complaint::LongKey);
         }
         self.steps += 1;
+        self.appends += usize::from(matches!(step, Step::Append { .. }));
         self.only_reads &= step.only_reads();
         Ok(())
     }
@@ -50,6 +54,7 @@ impl Draft {
     pub fn append(&mut self, part: &Draft) {
         self.bytes.extend_from_slice(&part.bytes);
         self.steps += part.steps;
+        self.appends += part.appends;
         self.only_reads &= part.only_reads;
     }
 
@@ -60,6 +65,10 @@ impl Draft {
 
     pub fn steps(&self) -> u32 {
         self.steps
+    }
+
+    pub fn appends(&self) -> usize {
+        self.appends
     }
 
     pub fn bytes(&self) -> usize {
@@ -74,6 +83,7 @@ impl Draft {
         Mark {
             bytes: self.bytes.len(),
             steps: self.steps,
+            appends: self.appends,
             only_reads: self.only_reads,
         }
     }
@@ -81,6 +91,7 @@ impl Draft {
     pub fn return_to(&mut self, mark: Mark) {
         self.bytes.truncate(mark.bytes);
         self.steps = mark.steps;
+        self.appends = mark.appends;
         self.only_reads = mark.only_reads;
     }
 

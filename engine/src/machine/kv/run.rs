@@ -4,13 +4,13 @@ use crate::reply::Reply;
 
 use super::outcome::{OVERDUE, Outcome};
 use super::steps::{Condition, Lifetime, STEPS, Step, Steps, UnixMs};
-use super::{KvMachine, MALFORMED, VALUE_BYTES_MAX};
+use super::{APPENDS_MAX, KvMachine, MALFORMED, VALUE_BYTES_MAX};
 
 /// How many keys whose time is over are removed with each step, so that they cannot become more and no command has to remove
 /// many at once.
 const OVERDUE_PER_STEP: usize = 2;
 /// How much the appends of one command may copy at worst, if each of them has to move its value.
-const COPIED_BYTES_MAX: usize = 16 << 20;
+const COPIED_BYTES_MAX: usize = APPENDS_MAX * VALUE_BYTES_MAX;
 /// The length of the lowest number. A longer value is not even read, since a short command can add to it thousands of times.
 const NUMBER_BYTES_MAX: usize = 20;
 

@@ -401,3 +401,28 @@ fn small_talk_has_the_shape_that_clients_expect() {
         ("mget a", "*1|_"),
     ]);
 }
+
+#[test]
+fn replies_that_a_transaction_keeps_count_as_its_length() {
+    let shared = shared(None);
+    let mut talk = Talk::new(&shared);
+    let echo = format!("echo {}", "x".repeat(60_000));
+    talk.expect(&[("multi", "+OK")]);
+    talk.expect(&[(echo.as_str(), "+QUEUED"); 4]);
+    assert!(talk.intake.held_bytes() > 240_000);
+    let refused = talk.send(format!("{echo}\r\n").as_bytes());
+    assert!(refused.starts_with(b"-ERR"), "{refused:?}");
+    assert!(talk.send(b"exec\r\n").starts_with(b"-EXECABORT"));
+}
+
+#[test]
+fn a_pipeline_appends_to_a_long_value_as_often_as_single_commands_do() {
+    let shared = shared(None);
+    let mut talk = Talk::new(&shared);
+    let long = format!("append k {}\r\n", "x".repeat(60_000));
+    talk.send(long.repeat(4).as_bytes());
+    let transaction = format!("multi\r\n{}exec\r\n", "append k x\r\n".repeat(50));
+    let pipeline = "append k x\r\n".repeat(100) + &transaction.repeat(2);
+    talk.send(pipeline.as_bytes());
+    talk.expect(&[("strlen k", ":240200")]);
+}
