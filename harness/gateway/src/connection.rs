@@ -34,7 +34,8 @@ pub struct Connection<'a, S> {
     intake_share: Share<'a>,
     output: BytesMut,
     output_share: Share<'a>,
-    opened: Instant,
+    /// Since when the client has yet to say the password. RESET can make it a stranger again.
+    stranger_since: Option<Instant>,
     /// The command of which only a part is there, and when it began to arrive.
     begun: Option<(u64, Instant)>,
 }
@@ -66,7 +67,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             intake_share: shared.input.share(),
             output: BytesMut::new(),
             output_share: shared.output.share(),
-            opened: Instant::now(),
+            stranger_since: None,
             begun: None,
         }
     }
@@ -107,10 +108,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         if !self.intake_share.resize(self.intake.held_bytes()) {
             return Err(Ended::Limit(Event::InputFull));
         }
-        let (until, event) = match (self.intake.is_stranger(), self.begun) {
-            (true, _) => (self.opened + STRANGER_TIME_MAX, Event::Stranger),
-            (false, Some((_, begun))) => (begun + COMMAND_TIME_MAX, Event::SlowCommand),
-            (false, None) => (Instant::now() + FOREVER, Event::SlowCommand),
+        let since = || self.stranger_since.unwrap_or_else(Instant::now);
+        self.stranger_since = self.intake.is_stranger().then(since);
+        let (until, event) = match (self.stranger_since, self.begun) {
+            (Some(since), _) => (since + STRANGER_TIME_MAX, Event::Stranger),
+            (None, Some((_, begun))) => (begun + COMMAND_TIME_MAX, Event::SlowCommand),
+            (None, None) => (Instant::now() + FOREVER, Event::SlowCommand),
         };
         let read = timeout_at(until, self.stream.read_buf(&mut self.intake.input));
         tokio::select! {
