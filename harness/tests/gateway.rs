@@ -208,6 +208,25 @@ fn redis_clients_see_one_store_although_its_leader_is_killed() {
     assert_eq!((&old[..], sum), ("50", 10));
 }
 
+/// An answer that is too long for one query is put together from several.
+#[test]
+fn a_transaction_is_not_read_in_parts() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let _replicas = start_all(&files);
+    let gateway = Gateway::start(&files, &[]);
+    let mut client = gateway.client();
+    let (mut set, long) = (redis::cmd("SET"), vec![7_u8; 250_000]);
+    set.arg("k").arg(&long).exec(&mut client).expect("set");
+    let mut gets = redis::pipe();
+    for _ in 0..20 {
+        gets.cmd("GET").arg("k");
+    }
+    let values: Vec<Vec<u8>> = gets.query(&mut client).expect("a pipeline");
+    assert!(values == vec![long; 20]);
+    gets.atomic().exec(&mut client).expect_err("too long");
+}
+
 #[test]
 fn a_gateway_refuses_what_would_be_open_to_everybody() {
     let directory = directory();

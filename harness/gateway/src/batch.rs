@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use synod_engine::machine::kv::{Outcome, Outcomes, UnixMs};
 
 use crate::draft::Draft;
-use crate::limits::PIPELINE_MAX;
+use crate::limits::{OWN_BYTES, PIPELINE_MAX};
 use crate::reply::{Protocol, Replies};
 use crate::shape::Plan;
 use crate::watched::Watched;
@@ -39,6 +39,16 @@ pub enum Item {
     Store(Plan),
 }
 
+/// What a batch needs of the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    Write,
+    /// If the answer is too long, its parts may be of different moments.
+    Read,
+    /// It has a transaction, which must not see a write in its middle.
+    ReadAtOnce,
+}
+
 impl Batch {
     pub fn new(now: UnixMs) -> Batch {
         Batch {
@@ -53,7 +63,21 @@ impl Batch {
     }
 
     pub fn is_full(&self) -> bool {
-        self.parts.len() >= PIPELINE_MAX
+        self.parts.len() >= PIPELINE_MAX || self.has_long_replies()
+    }
+
+    /// Whether the replies that are known already take more than a connection has for itself.
+    pub fn has_long_replies(&self) -> bool {
+        self.ready.len() > OWN_BYTES
+    }
+
+    pub fn access(&self) -> Access {
+        let is_transaction = |(_, part): &(_, Part)| matches!(part, Part::Exec { .. });
+        match self.draft.only_reads() {
+            false => Access::Write,
+            true if self.parts.iter().any(is_transaction) => Access::ReadAtOnce,
+            true => Access::Read,
+        }
     }
 
     pub fn len(&self) -> usize {

@@ -12,6 +12,7 @@ use synod_transport::client::{OUTSTANDING_BYTES_MAX, SessionError};
 use synod_transport::{Client, ClientConfig, ClientError};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
+use crate::batch::Access;
 use crate::counters::Event;
 use crate::limits::{REPLY_BYTES_MAX, Share};
 use crate::shared::Shared;
@@ -109,14 +110,17 @@ impl Cluster {
         &self,
         connection: u64,
         command: Bytes,
-        only_reads: bool,
+        access: Access,
         shared: &Shared,
         share: &mut Share<'_>,
     ) -> Replied {
-        if only_reads && shared.reads.read_mode().is_some() {
+        if access != Access::Write && shared.reads.read_mode().is_some() {
             let reply = self.read(command.clone(), shared).await?;
             match StepsReply::decode(&reply) {
                 Some(StepsReply::Overdue) => shared.counters.count(Event::Overdue),
+                Some(StepsReply::Dropped) if access == Access::ReadAtOnce => {
+                    return Err(errors::LONG_REPLY);
+                }
                 Some(StepsReply::Dropped) => {
                     return self
                         .read_in_parts(connection, &command, shared, share)
@@ -146,10 +150,6 @@ impl Cluster {
         let steps = Steps::decode(command).expect("it was just encoded");
         let now = steps.now;
         let steps: Vec<Step<'_>> = steps.iter().collect();
-        if steps.iter().any(|step| matches!(step, Step::When { .. })) {
-            // The others depend on it.
-            return Err(errors::LONG_REPLY);
-        }
         let (mut whole, mut parts) = (BytesMut::new(), vec![&steps[..]]);
         while let Some(part) = parts.pop() {
             let question = Steps::encode(now, part).expect("its keys are short enough");

@@ -146,11 +146,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             0 => Ok(Bytes::new()),
             _ => {
                 counters.count(Event::Batch);
-                let only_reads = batch.draft.only_reads();
+                let access = batch.access();
                 let command = batch.draft.finish();
                 let share = &mut self.output_share;
                 self.cluster
-                    .execute(self.id, command, only_reads, self.shared, share)
+                    .execute(self.id, command, access, self.shared, share)
                     .await
             }
         };
@@ -160,8 +160,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             Ok(reply) => outcomes(reply),
             Err(error) => Err(*error),
         };
+        let has_long_replies = batch.has_long_replies();
         self.intake.answer(batch, found, &mut self.output);
         drop(reply);
+        // Only what the cluster has answered is part of the share so far.
+        if has_long_replies && !self.output_share.resize(self.output.len()) {
+            return Err(Ended::Limit(Event::OutputFull));
+        }
         self.write().await
     }
 

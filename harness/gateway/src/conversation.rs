@@ -56,6 +56,11 @@ impl<'a> Conversation<'a> {
         !self.caller.is_known
     }
 
+    /// The memory that a transaction and what it watches occupy.
+    pub fn held_bytes(&self) -> usize {
+        self.watch.bytes() + self.transaction.as_ref().map_or(0, Transaction::bytes)
+    }
+
     /// Takes a command, and adds its reply to the batch.
     pub fn take(&mut self, arguments: Arguments<'_>, batch: &mut Batch) -> Next {
         if arguments.is_empty() {

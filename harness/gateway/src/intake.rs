@@ -106,7 +106,7 @@ impl<'a> Intake<'a> {
 
     /// The memory that it occupies.
     pub fn held_bytes(&self) -> usize {
-        self.input.capacity() + self.parser.held_bytes()
+        self.input.capacity() + self.parser.held_bytes() + self.conversation.held_bytes()
     }
 }
 

@@ -15,6 +15,8 @@ use crate::shape::Plan;
 pub struct Transaction {
     pub draft: Draft,
     pub items: Vec<Item>,
+    /// Of the replies that are known already.
+    ready_bytes: usize,
     is_spoiled: bool,
 }
 
@@ -23,6 +25,7 @@ impl Transaction {
         Transaction {
             draft: Draft::part(),
             items: Vec::new(),
+            ready_bytes: 0,
             is_spoiled: false,
         }
     }
@@ -36,8 +39,12 @@ impl Transaction {
         self.is_spoiled
     }
 
+    pub fn bytes(&self) -> usize {
+        self.draft.bytes() + self.ready_bytes
+    }
+
     pub fn is_too_long(&self, bytes_max: usize) -> bool {
-        self.draft.bytes() > bytes_max || self.items.len() > PIPELINE_MAX
+        self.bytes() > bytes_max || self.items.len() > PIPELINE_MAX
     }
 
     /// Adds a command to the store.
@@ -65,6 +72,7 @@ impl Transaction {
             let out = &mut reply;
             Replies { out, protocol }.error(&complaint.to_string());
         }
+        self.ready_bytes += reply.len();
         self.items.push(Item::Ready(Bytes::from(reply)));
     }
 }
