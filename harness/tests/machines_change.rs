@@ -143,3 +143,38 @@ fn machines_come_and_go_while_a_cluster_works() {
     lab.done(&["down"]);
     assert!(!lab.has_files("d"));
 }
+
+#[test]
+fn hosts_are_changed_whatever_became_of_them() {
+    let _turn = one_at_a_time();
+    let lab = Lab {
+        directory: directory(),
+        port: free_port(),
+    };
+    lab.write(&["a", "b", "c"]);
+    lab.done(&["up"]);
+    lab.done(&["kill", "a"]);
+    lab.write(&["a", "b", "c", "d"]);
+    // Nothing listens for ssh on that port, and it is no different if ssh is not installed.
+    let path = lab.directory.path().join("lab.toml");
+    let inventory = std::fs::read_to_string(&path).expect("text");
+    let by_ssh = format!("ssh = {{ port = {} }}", lab.port);
+    let inventory = inventory.replacen("connection = \"local\"", &by_ssh, 1);
+    std::fs::write(path, inventory).expect("written");
+    lab.done(&["replace", "a", "d"]);
+    lab.write(&["b", "c", "d"]);
+
+    // As if another build had set host b up.
+    let folder = lab.directory.path().join("b/synod-lab");
+    for program in std::fs::read_dir(folder.join("bin")).expect("a folder") {
+        let path = program.expect("a file").path();
+        std::fs::rename(&path, path.with_file_name("synod-other")).expect("renamed");
+    }
+    let ids: Vec<_> = lab.replicas().into_iter().map(|(id, _)| id).collect();
+    assert_eq!(ids, [2, 3, 4]);
+
+    let stranger = r#"{"purpose":"cluster 2f","who":"you"}"#;
+    std::fs::write(folder.join("owner"), stranger).expect("written");
+    lab.done(&["remove", "b"]);
+    assert!(lab.has_files("b"), "it is somebody else's by now");
+}

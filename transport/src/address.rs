@@ -26,6 +26,24 @@ pub enum Address {
 }
 
 impl Address {
+    /// The port.
+    pub fn port(&self) -> u16 {
+        match self {
+            Address::Socket(address) => address.port(),
+            Address::Name { port, .. } => *port,
+        }
+    }
+
+    /// Another port of the same host.
+    pub fn with_port(&self, other: u16) -> Address {
+        let mut moved = self.clone();
+        match &mut moved {
+            Address::Socket(address) => address.set_port(other),
+            Address::Name { port, .. } => *port = other,
+        }
+        moved
+    }
+
     /// The socket address, unless this is a name.
     pub fn socket(&self) -> Option<SocketAddr> {
         match self {

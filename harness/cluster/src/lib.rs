@@ -52,7 +52,7 @@ pub fn run(arguments: &ClusterArguments) -> anyhow::Result<()> {
     if !matches!(arguments.command, ClusterCommand::Down { .. })
         && let Some(started) = state.read()?
     {
-        inventory.follow(&started.replicas)?;
+        inventory.follow(&started.replicas, &started.hosts)?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use synod_process::failure::usage;
+use synod_process::failure::{describe, usage};
 use synod_process::log::note;
 use synod_process::output::say;
 use tokio::time::Instant;
@@ -15,9 +15,9 @@ use crate::folder::{Executable, Folder};
 use crate::host::complaint;
 use crate::install::{Installation, put_client_file};
 use crate::inventory::{Inventory, ReplicaPlace};
-use crate::replicas::{Placed, folder_name, placed};
+use crate::replicas::{Placed, folder_name, folders, placed};
 use crate::state::{Started, State};
-use crate::{not_up, with, with_reached};
+use crate::{not_up, with_reached};
 
 /// `synod admin` is asked again after this time, so that no command takes long on its host.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -56,18 +56,24 @@ impl Change<'_> {
         if is_new {
             inventory.replicas.push(place);
         }
-        with(&inventory, &known, async |fleet| {
+        // One of the others may be dead, and about to be replaced.
+        with_reached(&inventory, &known, async |fleet, errors| {
             let replicas = placed(fleet, &inventory, &folder_name(&inventory))?;
-            let replica = replicas.iter().find(|replica| replica.id.0 == id);
-            let replica = replica.expect("its host is connected");
+            let Some(replica) = replicas.iter().find(|replica| replica.id.0 == id) else {
+                return Err(crate::fleet::all_of(errors));
+            };
+            for error in &errors {
+                note!("going on without a host: {}", describe(error));
+            }
             let executable = Arc::new(Executable::own()?);
             if is_new {
                 self.start(fleet, replica, &started, &executable).await?;
                 // From here on a repeated command goes on with it.
                 self.state.write(&started)?;
                 fleet.keep();
-                tell_hosts(&replicas, &started).await?;
             }
+            tell_hosts(&replicas, &started).await?;
+            replica.folder.install(&executable).await?;
             self.ask(replica, &executable, "add", id).await
         })
         .await?;
@@ -83,9 +89,8 @@ impl Change<'_> {
         let on_host = |place: &&ReplicaPlace| place.host == host;
         if let Some(place) = self.inventory.free.iter().find(on_host) {
             let id = started.next_id()?;
-            started
-                .replicas
-                .insert(id.0.to_string(), place.advertised.clone());
+            let name = &self.inventory.hosts[host].name;
+            started.add(id, name, place.advertised.clone());
             return Ok((
                 ReplicaPlace {
                     id,
@@ -164,13 +169,15 @@ impl Change<'_> {
                 return Err(crate::fleet::all_of(errors));
             };
             asked.folder.install(&executable).await?;
+            // It may have been away when a replica was added.
+            put_client_file(&asked.folder, &started).await?;
             for (id, _) in &leaving {
                 self.ask(asked, &executable, "remove", *id).await?;
                 if self.arguments.dry_run {
                     self.tell(host, *id, &format!("would lose replica {id}"))?;
                     continue;
                 }
-                started.replicas.remove(&id.to_string());
+                started.remove(*id);
                 self.state.write(&started)?;
                 self.tell(host, *id, &format!("has replica {id} no longer"))?;
             }
@@ -179,7 +186,7 @@ impl Change<'_> {
             }
             tell_hosts(&stay, &started).await?;
             match gone.first() {
-                Some(first) => clean_up(&gone, &first.folder, &executable).await,
+                Some(first) => clean_up(&gone, &first.folder, &started, &executable).await,
                 None => {
                     note!("host {host} cannot be reached; when it is back, `synod cluster down` removes what it has");
                     Ok(())
@@ -202,7 +209,8 @@ impl Change<'_> {
         let mut inventory = self.inventory.clone();
         if !self.arguments.dry_run {
             inventory.replicas.append(&mut inventory.free);
-            inventory.follow(&self.started()?.replicas)?;
+            let started = self.started()?;
+            inventory.follow(&started.replicas, &started.hosts)?;
         }
         let rest = Change {
             inventory: &inventory,
@@ -264,16 +272,7 @@ impl Change<'_> {
 
 /// Every host knows where the replicas are now.
 async fn tell_hosts(replicas: &[Placed], started: &Started) -> anyhow::Result<()> {
-    let mut folders: Vec<(usize, Folder)> = Vec::new();
-    for replica in replicas {
-        if folders
-            .iter()
-            .all(|(index, _)| *index != replica.host_index)
-        {
-            folders.push((replica.host_index, replica.folder.clone()));
-        }
-    }
-    let told = each(folders, |(_, folder)| {
+    let told = each(folders(replicas), |folder| {
         let started = started.clone();
         async move { put_client_file(&folder, &started).await }
     });
@@ -281,7 +280,24 @@ async fn tell_hosts(replicas: &[Placed], started: &Started) -> anyhow::Result<()
 }
 
 /// Waits until the removed replicas have ended, and removes what the cluster has on their host.
-async fn clean_up(gone: &[Placed], folder: &Folder, executable: &Executable) -> anyhow::Result<()> {
+async fn clean_up(
+    gone: &[Placed],
+    folder: &Folder,
+    started: &Started,
+    executable: &Executable,
+) -> anyhow::Result<()> {
+    let Some(found) = folder.find().await? else {
+        return Ok(());
+    };
+    // The host may have been cleared since, and somebody else may use the name.
+    if !found.is_ours(&folder.host.who, Some(&started.cluster)) {
+        note!(
+            "host {}: {}, so it stays",
+            folder.host.name(),
+            found.describe()
+        );
+        return Ok(());
+    }
     let path = folder.install(executable).await?;
     let until = Instant::now() + END_MAX;
     for replica in gone {

@@ -201,6 +201,21 @@ impl Placed {
     }
 }
 
+/// The folder of each host.
+pub fn folders(placed: &[Placed]) -> Vec<Folder> {
+    let of_hosts = placed.chunk_by(|one, next| one.host_index == next.host_index);
+    of_hosts.map(|here| here[0].folder.clone()).collect()
+}
+
+/// Brings this build to the hosts that were set up by another one. What fails here shows when their replicas are asked.
+pub async fn install_everywhere(placed: &[Placed], executable: &Arc<Executable>) {
+    each(folders(placed), |folder| {
+        let executable = Arc::clone(executable);
+        async move { drop(folder.install(&executable).await) }
+    })
+    .await;
+}
+
 /// How each replica is; an error is one of the way to it.
 pub async fn states(
     placed: &[Placed],

@@ -18,7 +18,7 @@ use synod_process::toml_file;
 use synod_transport::{Address, AuthorityKey};
 
 use crate::arguments::UpArguments;
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, ReplicaPlace};
 use crate::owner::whoami;
 
 /// In the folder, from the first moment on: it is one of ours.
@@ -43,6 +43,9 @@ pub struct Started {
     pub name: String,
     pub cluster: String,
     pub replicas: BTreeMap<String, Address>,
+    /// The name of each replica's host. Earlier builds did not write it.
+    #[serde(default)]
+    pub hosts: BTreeMap<String, String>,
     /// The first builds did not write it.
     #[serde(default)]
     beginning: Option<Beginning>,
@@ -59,6 +62,16 @@ pub struct Beginning {
 }
 
 impl Started {
+    pub fn add(&mut self, id: ReplicaId, host: &str, address: Address) {
+        self.replicas.insert(id.0.to_string(), address);
+        self.hosts.insert(id.0.to_string(), host.to_owned());
+    }
+
+    pub fn remove(&mut self, id: u8) {
+        self.replicas.remove(&id.to_string());
+        self.hosts.remove(&id.to_string());
+    }
+
     pub fn beginning(&self) -> anyhow::Result<&Beginning> {
         self.beginning.as_ref().ok_or_else(|| {
             let remedy =
@@ -150,11 +163,18 @@ impl State {
         };
         synod_transport::make_certificates(&self.certificates(), cluster, &ids, key)?;
         let founders = inventory.replicas.len() as u8;
+        let host = |place: &ReplicaPlace| {
+            (
+                place.id.0.to_string(),
+                inventory.hosts[place.host].name.clone(),
+            )
+        };
         Ok(Started {
             schema_version: SCHEMA_VERSION,
             name: inventory.name.clone(),
             cluster: cluster.to_string(),
             replicas: replica_table(inventory),
+            hosts: inventory.replicas.iter().map(host).collect(),
             beginning: Some(Beginning {
                 founders,
                 options: options.clone(),

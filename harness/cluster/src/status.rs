@@ -1,5 +1,7 @@
 //! `synod cluster status`: how every replica is, as its own host sees it.
 
+use std::sync::Arc;
+
 use serde_json::json;
 use synod_engine::wire::client::ReplicaStatus;
 use synod_node::status::{positions, role};
@@ -10,7 +12,7 @@ use synod_process::table::Table;
 use crate::agent::protocol::ReplicaState;
 use crate::folder::Executable;
 use crate::inventory::Inventory;
-use crate::replicas::{Placed, folder_name, leader, placed, states};
+use crate::replicas::{Placed, folder_name, install_everywhere, leader, placed, states};
 use crate::state::State;
 use crate::{not_up, replica_hosts, with_reached};
 
@@ -20,7 +22,9 @@ pub async fn run(inventory: &Inventory, state: &State, json: bool) -> anyhow::Re
     };
     with_reached(inventory, &replica_hosts(inventory), async |fleet, errors| {
         let replicas = placed(fleet, inventory, &folder_name(inventory))?;
-        let states = states(&replicas, &Executable::own()?).await;
+        let executable = Arc::new(Executable::own()?);
+        install_everywhere(&replicas, &executable).await;
+        let states = states(&replicas, &executable).await;
         let leader = leader(&states).map(|replica| replica.id.0);
         let mut problems: Vec<String> = errors.iter().map(describe).collect();
         problems.extend(states.iter().filter_map(|(replica, state)| problem(replica, state)));

@@ -14,7 +14,7 @@ use crate::fleet::{Fleet, all, each};
 use crate::folder::{Executable, Folder};
 use crate::install::Installation;
 use crate::inventory::{Inventory, LEADER};
-use crate::replicas::{Placed, folder_name, placed, wait_for_leader};
+use crate::replicas::{Placed, folder_name, install_everywhere, placed, wait_for_leader};
 use crate::state::{Started, State, replica_table};
 use crate::{not_up, replica_hosts, with};
 
@@ -112,8 +112,9 @@ pub async fn kill(inventory: &Inventory, state: &State, host: &str) -> anyhow::R
         name => vec![inventory.host(name)?],
     };
     with(inventory, &wanted, async |fleet| {
-        let executable = Executable::own()?;
+        let executable = Arc::new(Executable::own()?);
         let all_replicas = placed(fleet, inventory, &folder_name(inventory))?;
+        install_everywhere(&all_replicas, &executable).await;
         let host_index = match host {
             LEADER => {
                 wait_for_leader(&all_replicas, &executable)
