@@ -318,7 +318,7 @@ Examples:\n\
 \x20 synod replica --config replica-1.toml --check-config\n\
 \n\
 Once it is ready, it prints one line to stdout: ready replica=1 listen=… backend=…\n\
-Exit codes: 0 stopped by SIGTERM or SIGINT, 1 failed, 2 wrong configuration or data directory, 3 the disk failed.";
+Exit codes: 0 stopped by SIGTERM or SIGINT, 1 failed, 2 wrong configuration, data directory or state, 3 the disk failed.";
 
 const CERTS_EXAMPLES: &str = "\
 Examples:\n\

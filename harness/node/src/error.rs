@@ -14,8 +14,8 @@ use crate::client_failure;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The configuration, a certificate or the data directory cannot be used. Exit code 2: somebody has to correct it
-    /// before the next start.
+    /// The configuration, a certificate or the data directory cannot be used, or the state contradicts that of the other
+    /// replicas. Exit code 2: somebody has to correct it before the next start.
     #[error("{0}")]
     Setup(String),
     /// The disk failed, so the replica must not continue. Exit code 3.
@@ -24,7 +24,7 @@ pub enum Error {
     /// The cluster did not answer a client. Exit code 4: it may be unknown whether a command was executed.
     #[error("{0}")]
     Unanswered(String),
-    /// Anything else, such as a state that contradicts that of the other replicas. Exit code 1.
+    /// Anything else. Exit code 1.
     #[error("{0}")]
     Stopped(String),
 }

@@ -74,7 +74,7 @@ pub fn exit_code(error: &anyhow::Error) -> u8 {
             true => EXIT_READER_GONE,
             false => EXIT_USAGE,
         }
-    } else if error.is::<Usage>() || error.is::<NotInstalled>() {
+    } else if error.is::<Usage>() || error.is::<NotInstalled>() || has_diverged(error) {
         EXIT_USAGE
     } else if is_wal_failed(error) {
         EXIT_WAL_FAILED
@@ -83,6 +83,11 @@ pub fn exit_code(error: &anyhow::Error) -> u8 {
     } else {
         EXIT_FAILED
     }
+}
+
+/// Started again, such a replica might serve its wrong state until the next comparison.
+fn has_diverged(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(DriverError::Diverged(_)))
 }
 
 fn is_wal_failed(error: &anyhow::Error) -> bool {
@@ -155,7 +160,7 @@ mod tests {
             hashes: Vec::new(),
             verdict: Verdict::OwnIsWrong,
         });
-        assert!(!is_wal_failed(&diverged.into()));
+        assert_eq!(exit_code(&diverged.into()), EXIT_USAGE);
     }
 
     #[test]
