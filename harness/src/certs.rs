@@ -8,10 +8,9 @@ use synod_node::certificates::{draw_cluster, left, list, parse_cluster};
 use synod_process::failure::usage;
 use synod_process::log::note;
 use synod_process::output::say;
-use synod_process::progress::counted;
 use synod_process::table::Table;
 use synod_process::utc::{readable, unix_seconds_now};
-use synod_transport::{AuthorityKey, CertificateSet, ClientIdentity, Holder};
+use synod_transport::{AuthorityKey, Certificate, CertificateSet, ClientIdentity, Holder};
 
 use crate::cli::CertsArguments;
 
@@ -109,10 +108,15 @@ fn renew(
             set.renew(&holder, life).map_err(usage)?;
             "the certificate"
         };
+        let until = Certificate::read_all(&path).map_err(usage)?[0].not_after;
+        let limited = match until < life.now + life.seconds {
+            true => ", when the CA expires: `synod certs --help` says how to change the CA",
+            false => "",
+        };
         note!(
-            "{}: {what} of {holder} renewed for {}",
+            "{}: {what} of {holder} renewed until {}{limited}",
             path.display(),
-            counted(u64::from(arguments.days), "day")
+            readable(until)
         );
     }
     Ok(())

@@ -83,8 +83,9 @@ fn a_set_is_made_completed_added_to_renewed_and_listed() {
     ];
     assert_eq!(roles, expected);
     let shown = run(&["certs", "--show", set.to_str().expect("utf-8")]);
+    let key = fingerprint(&set, "client.pem", "key_fingerprint");
     assert!(
-        shown.stdout.contains(&client) && shown.stdout.contains("client alice"),
+        shown.stdout.contains(&key) && shown.stdout.contains("client alice"),
         "{}",
         shown.stdout
     );
@@ -117,6 +118,10 @@ fn what_would_harm_a_set_is_refused_with_the_reason() {
         (&["--add", "client:A B"][..], "no name of a client"),
         (&["--add", "server:1"], "expected replica:N"),
         (&["--renew", "--only", "replica:9"], "replica-9.pem"),
+        (
+            &["--renew", "--only", "client:alcie", "--new-keys"],
+            "client-alcie.pem",
+        ),
         (&["--only", "client"], "--renew"),
         (&["--renew", "--cluster", "7"], "leave out --cluster"),
     ] {
@@ -129,6 +134,8 @@ fn what_would_harm_a_set_is_refused_with_the_reason() {
         );
         assert_eq!(refused.stderr.lines().count(), 1, "{}", refused.stderr);
     }
+    let too_long = certs(&set, &["--renew", "--days", "7000"]).stderr;
+    assert!(too_long.contains("when the CA expires"), "{too_long}");
     std::fs::remove_file(set.join("ca.key")).expect("removed");
     for words in [&["--renew"][..], &["--add", "client:bob"]] {
         let refused = certs(&set, words);

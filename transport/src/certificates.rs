@@ -156,6 +156,8 @@ impl CertificateSet {
     /// Replaces the key and the certificate of `holder`, in case the old key has been compromised.
     pub fn replace(&self, holder: &Holder, life: Life) -> Result<(), IdentityError> {
         let path = self.path(holder);
+        // A mistyped name would leave the old key in use.
+        Certificate::read_all(&path)?;
         let key = new_key(&holder.name(self.cluster()))?;
         let pem = self.authority.sign(holder, &key, life)?;
         replace(&path.with_extension("key"), &key.serialize_pem(), KEY_MODE)?;
