@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -186,7 +187,10 @@ fn check_directory(directory: &Path) -> Result<(), OpenError> {
 fn make_durably(directory: &Path) -> io::Result<()> {
     let before = directory.ancestors().find(|above| above.is_dir());
     let before = before.unwrap_or(Path::new(".")).canonicalize()?;
-    std::fs::create_dir_all(directory)?;
+    // It will hold what the clients store, and the tokens of their sessions.
+    std::fs::create_dir_all(directory.parent().unwrap_or(directory))?;
+    let mut private = std::fs::DirBuilder::new();
+    private.recursive(true).mode(0o700).create(directory)?;
     for above in directory.canonicalize()?.ancestors().skip(1) {
         let synced = File::open(above).and_then(|above| above.sync_all());
         if above.starts_with(&before) {
