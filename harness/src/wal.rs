@@ -1,5 +1,6 @@
 //! `synod wal inspect` and `synod wal verify`: a stopped replica's log, read without changing it.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::Context;
@@ -8,7 +9,8 @@ use synod_engine::message::Record;
 use synod_process::failure::usage;
 use synod_process::output::say;
 use synod_process::progress::{counted, thousands};
-use synod_storage::{Hole, OpenError, Replayed, ScanReport, scan};
+use synod_storage::snapshot::Body;
+use synod_storage::{Hole, OpenError, READMISSION, Replayed, ScanReport, scan, scan_snapshots};
 
 use crate::cli::{WalArguments, WalCommand, WalTarget};
 
@@ -148,11 +150,15 @@ fn tell_files(report: &ScanReport) -> anyhow::Result<()> {
 fn verify(target: &WalTarget) -> anyhow::Result<()> {
     match read(target) {
         Ok((report, census)) => {
+            let unusable = snapshot_problems(&report, &target.directory)?;
+            let is_intact =
+                report.holes.is_empty() && !is_cut_short(&report) && unusable.is_empty();
             if target.json {
                 let mut description = describe(&report, &census);
-                description["ok"] = json!(report.holes.is_empty() && !is_cut_short(&report));
+                description["ok"] = json!(is_intact);
+                description["snapshot_problems"] = json!(unusable);
                 say!("{}", serde_json::to_string_pretty(&description)?)?;
-            } else if report.holes.is_empty() && !is_cut_short(&report) {
+            } else if is_intact {
                 say!(
                     "ok: {} in {}, up to slot {}",
                     counted(report.records, "record"),
@@ -167,7 +173,9 @@ fn verify(target: &WalTarget) -> anyhow::Result<()> {
                 }
             }
             refuse_holes(&report, &target.directory)?;
-            refuse_short(&report, &target.directory)
+            refuse_short(&report, &target.directory)?;
+            anyhow::ensure!(unusable.is_empty(), "{}", unusable.join("; "));
+            Ok(())
         }
         Err(error) => {
             if target.json {
@@ -177,6 +185,29 @@ fn verify(target: &WalTarget) -> anyhow::Result<()> {
             Err(classify(error, &target.directory))
         }
     }
+}
+
+/// Each snapshot is read to its end. A trimmed log is of no use without one.
+fn snapshot_problems(report: &ScanReport, directory: &Path) -> anyhow::Result<Vec<String>> {
+    let (files, refused) = scan_snapshots(directory).map_err(|error| classify(error, directory))?;
+    let mut problems: Vec<String> = refused.iter().map(|(_, error)| error.to_string()).collect();
+    let mut covered = 0;
+    for file in files {
+        let (slot, mut body) = (file.info().slot, Body::new(file));
+        body.by_ref().for_each(drop);
+        match body.finish() {
+            Ok(()) => covered = slot.0,
+            Err(error) => problems.push(error.to_string()),
+        }
+    }
+    let first = lowest_kept(report);
+    if first > covered + 1 {
+        let directory = directory.display();
+        problems.push(format!(
+            "{directory}: the log begins at slot {first}, and no snapshot has what came before"
+        ));
+    }
+    Ok(problems)
 }
 
 /// The lowest slot that no trim has dropped, as the engine counts it: slot 1 while nothing was trimmed.
@@ -199,7 +230,7 @@ fn refuse_short(report: &ScanReport, directory: &Path) -> anyhow::Result<()> {
     });
     anyhow::bail!(
         "{}: damaged: records {} to {} are missing at the end, which were durable when the replica was stopped{end}; \
-         restore the directory, or remove it and start the replica with `--readmit`",
+         {READMISSION}",
         directory.display(),
         report.last_lsn.0 + 1,
         last.0
@@ -297,7 +328,12 @@ fn classify(error: OpenError, directory: &Path) -> anyhow::Error {
         OpenError::NotADirectory { .. } | OpenError::NotInitialised { .. } => usage(format!(
             "{error}; name the data directory of a replica (`data` in its configuration)"
         )),
-        OpenError::Locked { .. } | OpenError::Version { .. } => usage(error),
+        OpenError::Locked { .. } | OpenError::Version { .. } | OpenError::NewerFormat { .. } => {
+            usage(error)
+        }
+        OpenError::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied => {
+            usage(format!("{error}; run this as the user of the replica"))
+        }
         _ => Err::<(), _>(error)
             .with_context(|| format!("{}: damaged", directory.display()))
             .expect_err("an error stays one"),

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use serde_json::Value;
 use synod_node::metrics;
 
 use crate::common::{Files, Replica, directory, run, synod, wait_for, wait_until};
+use crate::readmission::{readmit, votes, wipe};
 
 fn start(files: &Files, replicas: u8) -> Vec<Replica> {
     (1..=replicas).map(|id| files.start(id, true)).collect()
@@ -361,7 +363,48 @@ fn a_backup_begins_a_new_cluster_with_the_same_state() {
         hash(&others, 1) == hash(&others, 2)
     });
     assert_eq!(others.counter(1, metrics::VOTERS), Some(3));
+    // It is the only founder, but no longer the only one with the data.
     drop(again);
+    wipe(&others, 1);
+    let _readmitted = readmit(&others, 1);
+    wait_until("it gets no vote", || votes(&others, 1));
+}
+
+#[test]
+fn a_damaged_snapshot_is_reported_and_no_older_one_is_saved_instead() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let replica = files.start(1, true);
+    for _ in 0..2 {
+        write(&files, 10);
+        assert_eq!(files.admin(&["snapshot", "1"]).code, Some(0));
+    }
+    assert_eq!(replica.stop(), Some(0));
+    let data = files.data(1);
+    let mode = data.metadata().expect("it is there").permissions().mode();
+    assert_eq!(mode & 0o077, 0, "others can read the data");
+    let paths = std::fs::read_dir(&data)
+        .expect("a directory")
+        .flatten()
+        .map(|file| file.path());
+    let newest = paths
+        .filter(|path| path.extension() == Some("snap".as_ref()))
+        .max();
+    std::fs::write(newest.expect("a snapshot"), "").expect("emptied");
+    let backup = directory.path().join("backup.synod");
+    let [data, backup] = [&data, &backup].map(|path| path.to_str().expect("utf-8"));
+    for words in [
+        &["snapshot", "save", data, backup][..],
+        &["wal", "verify", data],
+    ] {
+        let finished = run(words);
+        assert_eq!(finished.code, Some(1), "{words:?}");
+        assert!(
+            finished.complaint().contains(".snap"),
+            "{}",
+            finished.stderr
+        );
+    }
 }
 
 /// Every query of the dashboard as a recording rule, which is what `promtool` checks.

@@ -8,18 +8,18 @@ use crate::common::{Files, Replica, directory, wait_until};
 
 const KEYS: usize = 100;
 
-fn wipe(files: &Files, id: u8) {
+pub fn wipe(files: &Files, id: u8) {
     std::fs::remove_dir_all(files.data(id)).expect("its data directory");
 }
 
-fn readmit(files: &Files, id: u8) -> Replica {
+pub fn readmit(files: &Files, id: u8) -> Replica {
     let log = std::fs::File::create(files.log(id)).expect("a file");
     files.start_with(id, false, log, |command| {
         command.arg("--readmit");
     })
 }
 
-fn votes(files: &Files, id: u8) -> bool {
+pub fn votes(files: &Files, id: u8) -> bool {
     files.counter(id, metrics::VOTING) == Some(1)
 }
 

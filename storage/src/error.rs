@@ -6,6 +6,10 @@ use std::path::PathBuf;
 
 use synod_engine::ids::{ClusterId, Lsn, MachineName, ReplicaId, Slot};
 
+/// What to do with a data directory that may have lost promises. A copy would have lost them too.
+pub const READMISSION: &str = "if other replicas have the data, remove the directory and start this one with `--readmit`; \
+    otherwise keep it, and see `synod snapshot --help`";
+
 /// Why a data directory cannot be used.
 #[expect(
     missing_docs,
@@ -75,8 +79,7 @@ pub enum OpenError {
     IdentityDamaged { path: PathBuf, why: String },
     /// Damage at the end of the WAL, where nothing after it shows what had been promised.
     #[error(
-        "{} is missing ({why}), and nothing shows which promises and slots above {} it held; restore the file, or \
-         remove the directory and start the replica with `--readmit`",
+        "{} is missing ({why}), and nothing shows which promises and slots above {} it held; {READMISSION}",
         path.display(),
         known.0
     )]
@@ -89,7 +92,7 @@ pub enum OpenError {
     /// Damage at the end of the WAL, where nothing after it shows what had been promised.
     #[error(
         "{}, offset {offset}: durable data is damaged ({why}), and nothing behind it shows which promises and slots \
-         above {} it held; restore the file, or remove the directory and start the replica with `--readmit`",
+         above {} it held; {READMISSION}",
         path.display(),
         known.0
     )]
@@ -103,7 +106,7 @@ pub enum OpenError {
     /// The WAL is shorter than it was at the last clean stop.
     #[error(
         "{}: records {} to {} are missing at its end: they were durable when the replica was stopped, and nothing shows \
-         what they held; restore the directory, or remove it and start the replica with `--readmit`",
+         what they held; {READMISSION}",
         path.display(),
         found.0 + 1,
         last.0

@@ -59,7 +59,7 @@ pub use data_directory::{
     DataDirectory, FileSnapshots, examine, identity_of, init, readmit, restore,
 };
 pub use directory::{initialise, initialise_readmitted};
-pub use error::OpenError;
+pub use error::{OpenError, READMISSION};
 pub use file_wal::{FileWal, OpenReport, open};
 pub use operator_log::OperatorLog;
 pub use recovery::{Hole, RecordAt, Replayed};

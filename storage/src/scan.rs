@@ -68,24 +68,23 @@ pub fn scan_directory(
     scan_disk(&RealDisk::for_reading(directory), visit)
 }
 
-/// The snapshots of a directory that is not in use, oldest first and ready to be read, and a message for each file
-/// that cannot be used. Nothing is modified.
+/// The snapshots of a directory that is not in use, oldest first and ready to be read, and the slot of each file
+/// that cannot be used, with the reason. Nothing is modified.
 pub fn scan_snapshots(
     directory: &Path,
-) -> Result<(Vec<SnapshotFile<RealDisk>>, Vec<String>), OpenError> {
+) -> Result<(Vec<SnapshotFile<RealDisk>>, snapshot::Refused), OpenError> {
     let identity = identity_of(directory)?;
     let owner = Owner {
         cluster: identity.cluster,
         replica: identity.replica,
     };
     let disk = RealDisk::new(directory, false, false);
-    let (complete, refused) = snapshot::list(&disk, owner)?;
-    let mut refused: Vec<String> = refused.iter().map(|(_, error)| error.to_string()).collect();
+    let (complete, mut refused) = snapshot::list(&disk, owner)?;
     let mut files = Vec::new();
     for (info, _) in complete {
         match SnapshotFile::open(&disk, owner, info.slot) {
             Ok(file) => files.push(file),
-            Err(error) => refused.push(error.to_string()),
+            Err(error) => refused.push((info.slot, error)),
         }
     }
     Ok((files, refused))

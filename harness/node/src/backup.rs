@@ -65,12 +65,14 @@ impl Label {
 pub fn save(directory: &Path, file: &Path) -> anyhow::Result<Label> {
     let identity = identity_of(directory).map_err(usage)?;
     let (mut snapshots, refused) = scan_snapshots(directory).map_err(usage)?;
-    let Some(newest) = snapshots.pop() else {
-        let why = refused
-            .first()
-            .map_or(String::new(), |why| format!(" ({why})"));
+    let newest = snapshots.pop();
+    let is_newer = |slot| newest.as_ref().is_none_or(|file| file.info().slot < slot);
+    if let Some((_, why)) = refused.iter().find(|(slot, _)| is_newer(*slot)) {
+        anyhow::bail!("{why}; it is the newest snapshot, so save that of another replica");
+    }
+    let Some(newest) = newest else {
         return Err(usage(format!(
-            "{}: there is no snapshot yet{why}; `synod admin snapshot {}` has the replica take one",
+            "{}: there is no snapshot yet; `synod admin snapshot {}` has the replica take one",
             directory.display(),
             identity.replica.0
         )));

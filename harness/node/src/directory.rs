@@ -41,9 +41,11 @@ impl ReplicaConfig {
     fn make_readmitted(&self) -> anyhow::Result<()> {
         check(self)?;
         check_values(self, self.storage.segment_bytes)?;
-        if self.engine.replicas == 1 && self.is_founder() {
+        // A cluster that began with one replica may have grown since.
+        if self.peers.is_empty() && self.is_founder() {
             return Err(usage(
-                "--readmit: the only replica of a cluster cannot be readmitted, because nobody else has its data",
+                "--readmit: the only replica of a cluster cannot be readmitted, because nobody else has its data; if others \
+                 were added, list them in [peers]",
             ));
         }
         self.make_later("--readmit")
@@ -136,7 +138,7 @@ fn remedy(error: &OpenError, flag: &str) -> String {
             format!("; start the replica without {flag}, or name another directory as `data`")
         }
         OpenError::IdentityDamaged { .. } | OpenError::Remains { .. } => {
-            "; remove the directory and start the replica with --readmit: the others have what it held".to_owned()
+            format!("; {}", synod_storage::READMISSION)
         }
         OpenError::NotADirectory { .. } => "; name a directory as `data`".to_owned(),
         OpenError::WrongMachine { .. } => {

@@ -351,7 +351,7 @@ impl<N: Network, M: StateMachine> Member<N, M> {
         if replica.is_removed() {
             return Err(usage(format!(
                 "replica {0} was removed from the cluster, which goes on without it; to add it again, remove this data \
-                 directory, start the replica with --init or --readmit, and ask for it with `synod admin add {0}`",
+                 directory, start the replica with --readmit, and ask for it with `synod admin add {0}`",
                 replica.config().replica.0
             )));
         }

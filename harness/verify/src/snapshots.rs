@@ -77,7 +77,7 @@ fn each(
     take: &mut dyn FnMut(Start),
 ) -> anyhow::Result<()> {
     let (files, refused) = synod_storage::scan_snapshots(directory)?;
-    if let Some(refused) = refused.first().filter(|_| !damage) {
+    if let Some((_, refused)) = refused.first().filter(|_| !damage) {
         anyhow::bail!("{refused}");
     }
     for file in files {
