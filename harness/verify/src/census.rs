@@ -102,11 +102,11 @@ impl Census {
     }
 
     /// The earliest slot from which a replay can go on without a gap; `None` if there is none. `starts` are slot 0 and the
-    /// slots of all snapshots.
-    pub fn earliest_start(&self, starts: impl Iterator<Item = Slot>) -> Option<Slot> {
+    /// slots of all snapshots. The replay ends at `end`, and one may have been taken later, while the replicas were stopped.
+    pub fn earliest_start(&self, starts: impl Iterator<Item = Slot>, end: Slot) -> Option<Slot> {
         let mut starts: Vec<Slot> = starts.collect();
         starts.sort_unstable();
-        let newest = *starts.last()?;
+        let newest = end.min(*starts.last()?);
         let missing = (self.first..=newest.0).rev().map(Slot);
         let missing = missing
             .into_iter()

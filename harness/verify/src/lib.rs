@@ -116,7 +116,10 @@ pub fn check(evidence: &Evidence, progress: &mut dyn FnMut(&str)) -> anyhow::Res
 fn start(evidence: &Evidence, census: &Census, kept: &[Kept]) -> anyhow::Result<Start> {
     let starts = kept.iter().map(|kept| kept.slot);
     let slot = census
-        .earliest_start(std::iter::once(Slot::ZERO).chain(starts))
+        .earliest_start(
+            std::iter::once(Slot::ZERO).chain(starts),
+            evidence.commit_index,
+        )
         .context("no replica has a snapshot from which the WALs go on without a gap")?;
     let Some(kept) = kept.iter().find(|kept| kept.slot == slot) else {
         return Ok(Start::nothing(evidence.machine));

@@ -96,6 +96,17 @@ fn the_replay_begins_behind_the_oldest_snapshot() {
     assert_eq!((verdict.executed, verdict.vouched), (3, 3));
 }
 
+/// A leader that is stopped hands over, so another slot is chosen after the commit index was read.
+#[test]
+fn a_snapshot_that_was_taken_after_the_run_vouches_for_nothing() {
+    let mut log = history();
+    log.push(accepted(5, 1, &Value::new()));
+    let snapshots = vec![state_after(&log, 5)];
+    let verdict = verdict(vec![Disk { snapshots, log }], 6).unwrap();
+    assert!(verdict.is_clean(), "{:?}", verdict.findings);
+    assert_eq!((verdict.executed, verdict.vouched), (6, 0));
+}
+
 #[test]
 fn one_whole_wal_is_enough_to_replay_everything() {
     let whole = Disk {
