@@ -157,8 +157,10 @@ fn reads_are_profiled_like_writes() {
     let out = folder.path().to_str().expect("UTF-8");
     let reads = ["profile", "--state-machine", "kv", "--reads", "1"];
     let rest = ["--seconds", "2", "--warmup", "1", "--out", out, "--json"];
-    let finished = run(&[&reads[..], &rest].concat());
+    // The leader answers none of these.
+    let finished = run(&[&reads[..], &["--consistency", "follower"], &rest].concat());
     assert_eq!(finished.code, Some(0), "{}", finished.stderr);
     let leader = &finished.json()["processes"][0];
     assert!(leader["cpu_us_per_command"].as_f64() > Some(0.0));
+    assert!(leader["events"][0]["per_command"].as_f64() > Some(0.0));
 }

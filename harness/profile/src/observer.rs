@@ -18,7 +18,7 @@ use crate::perf::{Perf, Recording, SAMPLES_PER_S};
 use crate::processes::{Processes, Spending};
 use crate::stacks::Stacks;
 use crate::table::{self, Spent};
-use crate::watched::{Watched, applied};
+use crate::watched::Watched;
 
 const POLL: Duration = Duration::from_millis(20);
 /// From the start of perf until it has attached itself to every thread.
@@ -73,6 +73,7 @@ impl Observer<'_> {
         let mut recording = self.perf.record(&pids, &data, seconds)?;
         self.pause(ATTACH).await?;
         note_reports(&watched, &mut subjects, 0).await?;
+        let commands_before = watched.commands(leader).await?;
         let from = monotonic();
         for subject in &mut subjects {
             subject.spent = Spending::of(subject.pid)?;
@@ -82,9 +83,11 @@ impl Observer<'_> {
         for subject in &mut subjects {
             subject.spent = Spending::of(subject.pid)?.since(subject.spent);
         }
+        let commands = watched
+            .commands(leader)
+            .await?
+            .saturating_sub(commands_before);
         note_reports(&watched, &mut subjects, 1).await?;
-        let (_, [before, after]) = subjects[0].replica.as_ref().expect("the leader is first");
-        let commands = applied(after)?.saturating_sub(applied(before)?);
         let leader_now = watched.leader().await?;
         watched.close().await;
         recording.stop()?;
@@ -155,7 +158,7 @@ impl Observer<'_> {
             self.publish(subject.role, &stacks)?;
             let mut process = table::process_profile(subject.role, &stacks, spent);
             if let Some((_, [before, after])) = &subject.replica {
-                process.events = table::events(before, after);
+                process.events = table::events(before, after, commands);
             }
             processes.push(process);
         }
@@ -190,7 +193,7 @@ impl Observer<'_> {
     async fn wait_for_commands(&self, watched: &Watched) -> anyhow::Result<ReplicaId> {
         loop {
             if let Some(leader) = watched.leader().await?
-                && watched.applied(leader).await? > 0
+                && watched.commands(leader).await? > 0
             {
                 return Ok(leader);
             }

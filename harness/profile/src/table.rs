@@ -68,13 +68,13 @@ pub fn process_profile(role: &str, stacks: &Stacks, spent: Spent) -> ProcessProf
     }
 }
 
-/// How often a replica did something between two reports.
-pub fn events(before: &Readings, after: &Readings) -> Vec<EventRate> {
+/// How often a replica did something between two reports, while the cluster answered so many commands.
+pub fn events(before: &Readings, after: &Readings, commands: u64) -> Vec<EventRate> {
     let since = |metric| {
         let [before, after] = [before, after].map(|readings| readings.get(metric).unwrap_or(0));
         after.saturating_sub(before) as f64
     };
-    let (commands, slots) = (since(metrics::APPLIED_COMMANDS), since(metrics::APPLIED));
+    let (commands, slots) = (commands as f64, since(metrics::APPLIED));
     let rates = EVENTS.iter().map(|metric| EventRate {
         metric: metric.name.to_owned(),
         per_command: ratio(since(metric), commands),
@@ -142,14 +142,13 @@ mod tests {
 
     #[test]
     fn what_happened_between_two_reports_is_told_for_each_command_and_slot() {
-        let report = |turns, commands, slots| {
+        let report = |turns, slots| {
             let mut readings = Readings::default();
             readings.set(metrics::TURNS, turns);
-            readings.set(metrics::APPLIED_COMMANDS, commands);
             readings.set(metrics::APPLIED, slots);
             readings
         };
-        let rates = events(&report(10, 1_000, 7), &report(40, 5_000, 17));
+        let rates = events(&report(10, 7), &report(40, 17), 4_000);
         assert_eq!(rates[0].metric, "turns");
         assert_eq!((rates[0].per_command, rates[0].per_slot), (0.0075, 3.0));
         assert!(rates[1..].iter().all(|rate| rate.per_slot == 0.0));

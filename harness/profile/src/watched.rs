@@ -50,9 +50,20 @@ impl Watched {
         Ok(leader_of(&statuses))
     }
 
-    /// Commands that `replica` has applied since it started, and queries that it has answered.
-    pub async fn applied(&self, replica: ReplicaId) -> anyhow::Result<u64> {
-        applied(&self.readings(replica).await?)
+    /// Commands that the leader has applied since it started. A query counts like a command, as it does in throughput, whichever
+    /// replica has answered it.
+    pub async fn commands(&self, leader: ReplicaId) -> anyhow::Result<u64> {
+        let mut commands = 0;
+        for id in &self.ids {
+            let readings = self.readings(*id).await?;
+            commands += readings.get(metrics::QUERIES_ANSWERED).unwrap_or(0);
+            if *id == leader {
+                let applied = readings.get(metrics::APPLIED_COMMANDS);
+                commands +=
+                    applied.context("the leader does not tell how many commands it applied")?;
+            }
+        }
+        Ok(commands)
     }
 
     /// What `replica` reports.
@@ -67,11 +78,4 @@ impl Watched {
     async fn status(&self, replica: ReplicaId) -> anyhow::Result<Status> {
         Ok(self.client.status(replica).await?)
     }
-}
-
-/// Commands that the replica had applied when it reported this. A query counts like a command, as it does in throughput.
-pub fn applied(readings: &Readings) -> anyhow::Result<u64> {
-    let applied = readings.get(metrics::APPLIED_COMMANDS);
-    let applied = applied.context("the replica does not tell how many commands it applied")?;
-    Ok(applied + readings.get(metrics::QUERIES_ANSWERED).unwrap_or(0))
 }
