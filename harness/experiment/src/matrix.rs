@@ -334,6 +334,9 @@ mod tests {
         folders.sort();
         folders.dedup();
         assert_eq!(folders.len(), 16);
+        let text = "systems = [\"synod\"]\noutstanding = [256]\nclients = [1, 4]";
+        let points = toml::from_str::<Matrix>(text).expect("a matrix").points();
+        assert_ne!(points[0].folder(0), points[1].folder(0));
     }
 
     #[test]

@@ -38,9 +38,13 @@ impl Point {
             payload_bytes,
             load,
         } = self.conditions;
+        let usual = match load {
+            Load::Closed { outstanding, .. } => outstanding.min(CONNECTIONS_DEFAULT),
+            Load::Open { .. } => CONNECTIONS_DEFAULT,
+        };
         let clients = match load.clients() {
-            usual if usual <= CONNECTIONS_DEFAULT => String::new(),
-            many => format!("-{many}clients"),
+            clients if clients == usual => String::new(),
+            clients => format!("-{clients}clients"),
         };
         let load = match load {
             Load::Closed { outstanding, .. } => {
