@@ -106,6 +106,23 @@ fn a_sweep_goes_on_where_it_was_interrupted() {
         second.stderr
     );
 
+    // What has failed stays failed, and what another build has measured is not continued.
+    let whole = std::fs::read_to_string(result(cut)).expect("written");
+    let sweep_with = |old, new| {
+        write(&result(cut), &whole.replace(old, new));
+        sweep()
+    };
+    let lost = sweep_with("\"problems\": []", "\"problems\": [\"5 were lost\"]");
+    assert_eq!(lost.code, Some(1), "{}", lost.stderr);
+    refused(
+        &sweep_with("\"commit\": \"", "\"commit\": \"0"),
+        &["another --name"],
+    );
+    std::fs::remove_file(result(cut)).expect("it was there");
+    let failure = write(&runs.join(cut).join("failure.txt"), "a replica panicked");
+    assert!(sweep().stderr.contains("a replica panicked") && !result(cut).exists());
+    std::fs::remove_file(failure).expect("it was kept");
+
     std::fs::write(result(cut), "{\"schema_version\": 1, \"sys").expect("written");
     refused(&sweep(), &["result.json", "cut off"]);
     let other = result(cut);

@@ -5,6 +5,8 @@ pub const CONFIGURATION: &str = "config.toml";
 pub const ENVIRONMENT: &str = "environment.json";
 pub const LATENCIES: &str = "latency.hlog";
 pub const TIMELINE: &str = "timeline.csv";
+/// Why a run of a comparison has no result.
+pub const FAILURE: &str = "failure.txt";
 pub const HISTORY: &str = "history.jsonl";
 pub const LOAD: &str = "load.toml";
 pub const LOAD_LOG: &str = "load.log";

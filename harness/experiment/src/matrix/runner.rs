@@ -8,7 +8,8 @@ use std::time::Instant;
 use anyhow::Context;
 use synod_analysis::collection::{Collection, Source};
 use synod_analysis::{outlook, report};
-use synod_process::failure::NotInstalled;
+use synod_process::environment::Build;
+use synod_process::failure::{NotInstalled, usage};
 use synod_process::interrupt;
 use synod_process::log::note;
 use synod_process::numbers::time;
@@ -30,9 +31,6 @@ use crate::run::outcome::Outcome;
 use crate::supervisor::Stopped;
 use crate::system::Programs;
 use crate::system::on_hosts::Hosts;
-
-/// The folder of the runs in that of the comparison.
-const RUNS: &str = "runs";
 
 /// The systems of a matrix, found before anything is written: a mistake leaves no trace.
 pub struct SystemsUnderTest {
@@ -115,9 +113,11 @@ impl MatrixRunner<'_> {
             // Heard between two runs.
             interrupt::check()?;
             let name = turn.point.folder(turn.repeat);
-            if let Some(run) = self.kept(&name)? {
+            let what = |problem: &String| format!("{name}: {problem}");
+            if let Some((run, found)) = self.earlier(&name)? {
                 pace.kept();
-                runs.push(run);
+                problems.extend(found.iter().map(what));
+                runs.extend(run);
                 continue;
             }
             let head = format!("run {} of {}{}", index + 1, turns.len(), pace.left());
@@ -125,7 +125,6 @@ impl MatrixRunner<'_> {
             match self.run_once(turn, subject, &name, &head) {
                 Ok(outcome) => {
                     progress.step(&format!("{head}  {}", line(turn, &outcome)));
-                    let what = |problem| format!("{name}: {problem}");
                     problems.extend(outcome.result.problems.iter().map(what));
                     runs.extend(self.kept(&name)?);
                 }
@@ -143,6 +142,8 @@ impl MatrixRunner<'_> {
                         turn.point.label()
                     ));
                     problems.push(format!("{name}: {error:#}"));
+                    // A run that did not begin has no folder, and may be tried again.
+                    let _ = std::fs::write(self.failure_of(&name), format!("{error:#}\n"));
                 }
             }
             pace.done();
@@ -172,9 +173,31 @@ impl MatrixRunner<'_> {
         self.inventory.is_none().then_some(outlook)
     }
 
+    /// The result and the problems of a run that an earlier command has done. One that failed is not repeated: to try until it passes
+    /// would be choosing among results.
+    fn earlier(&self, name: &str) -> anyhow::Result<Option<(Option<RunFolder>, Vec<String>)>> {
+        if let Ok(why) = std::fs::read_to_string(self.failure_of(name)) {
+            let problem = format!("{}; remove its folder to repeat it", why.trim_end());
+            return Ok(Some((None, vec![problem])));
+        }
+        let Some(run) = self.kept(name)? else {
+            return Ok(None);
+        };
+        expect_own_build(&run)?;
+        let problems = run.result.problems.clone();
+        Ok(Some((Some(run), problems)))
+    }
+
+    fn failure_of(&self, name: &str) -> PathBuf {
+        self.directory
+            .join(names::RUNS)
+            .join(name)
+            .join(names::FAILURE)
+    }
+
     /// A run that is complete. What an interruption left of another is removed.
     fn kept(&self, name: &str) -> anyhow::Result<Option<RunFolder>> {
-        let path = self.directory.join(RUNS).join(name);
+        let path = self.directory.join(names::RUNS).join(name);
         if !path.exists() {
             return Ok(None);
         }
@@ -214,7 +237,7 @@ impl MatrixRunner<'_> {
         head: &str,
     ) -> anyhow::Result<Outcome> {
         let experiment = Experiment {
-            out: self.directory.join(RUNS),
+            out: self.directory.join(names::RUNS),
             name: Some(name.to_owned()),
             data: self.data.clone(),
             inventory: self.inventory.clone(),
@@ -242,6 +265,18 @@ impl MatrixRunner<'_> {
         file::write(&self.directory.join(names::COMPARISON), &comparison)?;
         report::write_beside(&self.directory)?;
         Ok(comparison)
+    }
+}
+
+/// Otherwise the figures of an earlier build would pass for those of this one.
+fn expect_own_build(run: &RunFolder) -> anyhow::Result<()> {
+    let (theirs, ours) = (&run.result.commit, Build::current().commit);
+    match theirs == ours {
+        true => Ok(()),
+        false => Err(usage(format!(
+            "{}: was measured by {theirs}, and this is {ours}: choose another --name, or remove the earlier runs",
+            run.path.display()
+        ))),
     }
 }
 
