@@ -113,7 +113,7 @@ fn snapshots(baseline: &RunResult, run: &RunResult, is_external: bool) -> Option
     }
     differs(
         "snapshots and trimming",
-        "none, and none of their cost: its log only grows; Synod takes a snapshot every 256 MiB of log",
+        "none, and none of their cost: its log only grows; Synod takes a snapshot every 64 to 256 MiB of log",
     )
 }
 
