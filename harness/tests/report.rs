@@ -322,7 +322,18 @@ fn a_failed_run_is_a_regression_and_a_copy_is_no_repeat() {
     );
     let json = run(&["diff", text(&before), text(&after), "--json"]).json();
     assert_eq!(json["failed_runs"][0]["side"].as_str(), Some("B"), "{json}");
+    // Other clients are another load.
+    let crowd = whole.replace("\"clients\": 4", "\"clients\": 64");
+    std::fs::write(&path, crowd).expect("written");
+    refused(&gate(), &["has 5 and 4"]);
     std::fs::write(&path, whole).expect("written");
+
+    // Such as one whose replicas never settled.
+    let unfinished = after.join("5/config.toml");
+    std::fs::create_dir(after.join("5")).expect("made");
+    std::fs::write(&unfinished, "").expect("written");
+    assert!(gate().complaint().contains("ended without a result"));
+    std::fs::remove_file(unfinished).expect("removed");
 
     for copy in 1..5 {
         for file in ["result.json", "timeline.csv", "latency.hlog"] {

@@ -94,6 +94,24 @@ impl Collection {
         }
     }
 
+    /// The folders of runs that began and have no result. No cell has them.
+    pub fn unfinished_runs(&self) -> Vec<PathBuf> {
+        let parent = match self.source {
+            Source::Run => return Vec::new(),
+            Source::Runs => self.directory.clone(),
+            Source::Comparison | Source::Sweep => self.directory.join(names::RUNS),
+        };
+        let entries = std::fs::read_dir(parent).into_iter().flatten().flatten();
+        let is_unfinished = |path: &PathBuf| {
+            path.join(names::CONFIGURATION).exists()
+                && !path.join(names::RESULT).exists()
+                && matches!(experiment::other_than_run(path), Ok(None))
+        };
+        let mut paths: Vec<_> = entries.map(|it| it.path()).filter(is_unfinished).collect();
+        paths.sort();
+        paths
+    }
+
     fn of_comparison(directory: &Path, mut comparison: Comparison) -> anyhow::Result<Collection> {
         let mut notes = Vec::new();
         let mut cells = Vec::new();

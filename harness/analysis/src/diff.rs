@@ -318,8 +318,9 @@ fn keyed(collection: &Collection) -> anyhow::Result<Vec<(String, &LoadedCell)>> 
             Load::Open { rate, .. } => format!("open loop {rate}/s"),
         };
         let mut key = format!(
-            "{}, {load}, {} replicas, {} B",
+            "{}, {load}, {}, {} replicas, {} B",
             cell.series(),
+            cell.load.clients_label(),
             cell.replicas,
             cell.payload_bytes
         );
@@ -333,7 +334,7 @@ fn keyed(collection: &Collection) -> anyhow::Result<Vec<(String, &LoadedCell)>> 
         }
         if let Some((_, other)) = keyed.iter().find(|(other, _)| *other == key) {
             return Err(usage(format!(
-                "{}: {key} is there twice ({} and {}): keep each build, and each length of run, in a folder of its own",
+                "{}: {key} is there twice ({} and {}): keep runs with other builds, settings, faults or lengths in folders of their own",
                 collection.directory.display(),
                 other.cell.version,
                 cell.version
@@ -346,12 +347,18 @@ fn keyed(collection: &Collection) -> anyhow::Result<Vec<(String, &LoadedCell)>> 
 
 fn failed_runs(collection: &Collection, side: &'static str) -> impl Iterator<Item = FailedRun> {
     let runs = collection.cells.iter().flat_map(|loaded| &loaded.runs);
+    let unfinished = collection.unfinished_runs().into_iter();
     runs.filter(|run| run.result.has_failed())
         .map(move |run| FailedRun {
             side,
             run: run.path.display().to_string(),
             problems: run.result.problems.clone(),
         })
+        .chain(unfinished.map(move |path| FailedRun {
+            side,
+            run: path.display().to_string(),
+            problems: vec!["it ended without a result".to_owned()],
+        }))
 }
 
 /// What is not part of a cell's conditions and yet may explain a change.
@@ -364,7 +371,10 @@ fn differing_conditions(before: &Collection, after: &Collection) -> Vec<String> 
         values.join(" and ")
     };
     type Told = fn(&RunResult) -> String;
-    let conditions: [(&str, Told); 5] = [
+    let conditions: [(&str, Told); 8] = [
+        ("way of writing the log", |run| run.backend.clone()),
+        ("list of faults", |run| run.fault_labels().join(", ")),
+        ("list of settings", |run| run.settings.clone()),
         ("machine", |run| {
             format!("{} x {}", run.machine.cores, run.machine.cpu)
         }),

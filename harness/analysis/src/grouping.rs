@@ -7,7 +7,7 @@ use synod_records::load_file::Load;
 use synod_records::machine_use::{MachineUse, Spoiler};
 use synod_records::run_folder::RunFolder;
 use synod_records::run_result::RunResult;
-use synod_records::system::System;
+use synod_records::system::{System, Transport};
 use synod_records::word::Word;
 use synod_statistics::{Difference, Family, Spread};
 
@@ -73,6 +73,14 @@ fn key(run: &RunResult) -> impl PartialEq + use<> {
             run.surroundings(),
         ),
         run.commit.clone(),
+        (
+            run.settings.clone(),
+            run.backend.clone(),
+            run.mtu_max,
+            run.warmup_s,
+        ),
+        // The surroundings only name their kinds.
+        run.fault_labels(),
     )
 }
 
@@ -182,6 +190,12 @@ fn flags(runs: &[RunFolder], summary: &Summary) -> Vec<String> {
         }
     };
     flag("failed", &|run| !run.result.problems.is_empty());
+    flag("a fault had no effect", &|run| {
+        run.result
+            .faults
+            .iter()
+            .any(|fault| fault.took_effect == Some(false))
+    });
     flag("not steady", &|run| !steadiness::is_steady(run));
     flag("emulator fell short", &|run| {
         let report = run.result.link_report.as_ref();
@@ -266,7 +280,19 @@ fn counterpart(cells: &[LoadedCell], index: usize, baseline: &Word<System>) -> O
             && this.surroundings() == other.surroundings()
     };
     let found = (0..cells.len()).filter(alike);
-    found.max_by_key(|other| cells[*other].cell.transport == this.cell.transport)
+    let seconds = |loaded: &LoadedCell| loaded.runs.first().map(|run| run.result.seconds);
+    found.max_by_key(|other| {
+        let (a, b) = (&this.cell, &cells[*other].cell);
+        (
+            (
+                a.durability == b.durability,
+                a.state_machine == b.state_machine,
+            ),
+            // A system with a transport of its own is compared with the product.
+            (a.transport == b.transport, b.transport.is(Transport::Quic)),
+            (a.load == b.load, seconds(this) == seconds(&cells[*other])),
+        )
+    })
 }
 
 fn figures(cells: &[LoadedCell], index: usize, figure: Figure) -> Vec<f64> {

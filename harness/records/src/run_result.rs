@@ -334,6 +334,11 @@ impl RunResult {
         faults.chain(surge).chain(self.links.clone()).collect()
     }
 
+    /// The faults as they were asked for, with their times and amounts.
+    pub fn fault_labels(&self) -> Vec<String> {
+        self.faults.iter().map(FaultReport::label).collect()
+    }
+
     /// What a figure has to be compared under: the disturbances, the mix of operations, and the network unless it was the
     /// loopback interface.
     pub fn surroundings(&self) -> Vec<String> {

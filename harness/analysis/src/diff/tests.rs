@@ -7,6 +7,7 @@ use synod_records::run_folder::RunFolder;
 use synod_statistics::Spread;
 
 use super::*;
+use crate::collection::Source;
 
 const TRIALS: u64 = 100;
 const THRESHOLD: f64 = 0.05;
@@ -250,4 +251,47 @@ fn what_was_not_seen_says_how_many_runs_would_see_it() {
         "{}",
         throughput.words
     );
+}
+
+/// Runs of this throughput that differ from the usual one in these keys.
+fn collection_of(runs: &[(f64, serde_json::Value)]) -> Collection {
+    let changed = |(throughput, changes): &(f64, serde_json::Value)| {
+        let mut run = folder(*throughput, [1.0, 2.0, 3.0], 1.0, 1.0);
+        let mut result = serde_json::to_value(&run.result).unwrap();
+        result
+            .as_object_mut()
+            .unwrap()
+            .extend(changes.as_object().unwrap().clone());
+        run.result = serde_json::from_value(result).unwrap();
+        run
+    };
+    let runs = runs.iter().map(changed).collect();
+    Collection::of_runs("runs".as_ref(), Source::Runs, runs, Vec::new())
+}
+
+#[test]
+fn runs_with_other_settings_are_no_repeats() {
+    for change in [
+        json!({"settings": "linger_us = 9"}),
+        json!({"backend": "blocking"}),
+    ] {
+        let runs = [(1.0, json!({})), (2.0, json!({})), (3.0, change)];
+        assert_eq!(collection_of(&runs).cells.len(), 2);
+    }
+}
+
+#[test]
+fn a_system_is_compared_with_the_runs_of_synod_that_are_most_like_its_own() {
+    let collection = collection_of(&[
+        (100.0, json!({"transport": "quic", "state_machine": "kv"})),
+        (200.0, json!({"transport": "quic", "state_machine": "log"})),
+        (400.0, json!({"transport": "tcp", "state_machine": "kv"})),
+        (
+            50.0,
+            json!({"system": "etcd", "transport": "own", "state_machine": "kv"}),
+        ),
+    ]);
+    let to_etcd = serde_json::to_value(collection.cells[3].cell.ratio).unwrap();
+    let ratio = to_etcd["throughput"]["ratio"].as_f64().map(f64::round);
+    assert_eq!(ratio, Some(2.0));
 }

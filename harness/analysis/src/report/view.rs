@@ -316,6 +316,16 @@ fn series_names(collection: &Collection) -> Vec<String> {
             if !cell.is_durable() {
                 extras.push(cell.promise().into());
             }
+            // Settings that were asked for follow the usual ones.
+            let usual = alike()
+                .map(|other| &other.settings)
+                .min_by_key(|it| it.len());
+            let asked = usual.and_then(|usual| cell.settings.strip_prefix(usual.as_str()));
+            extras.extend(
+                asked
+                    .and_then(|it| it.strip_prefix(", "))
+                    .map(str::to_owned),
+            );
             let name = names::of_system(cell.system.as_str());
             match extras.is_empty() {
                 true => name.to_owned(),
