@@ -55,6 +55,8 @@ fn each_rule_refuses_a_result_that_breaks_it() {
         refused(&result, key, &format!("{key}{more}"), expected);
     }
     refused(&result, "\"lost\": 0", "\"lost\": 1", "were lost");
+    refused(&result, "_wrong\": 0", "_wrong\": 1", "wrong answers");
+    refused(&result, "release", "debug", "no release build");
     refused(
         &result,
         "\"other_cores\": 0",

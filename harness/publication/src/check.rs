@@ -176,8 +176,9 @@ impl Findings {
     }
 
     fn look_at_build(&mut self, folder: &Path, machine: &Environment) {
-        // One finding for each build is enough.
-        if !self.commits.insert(machine.commit.clone()) {
+        // One finding for each commit is enough, unless several builds were made of it.
+        let is_new = self.commits.insert(machine.commit.clone());
+        if !is_new && machine.build_profile == "release" {
             return;
         }
         let is_commit = machine
@@ -210,6 +211,11 @@ impl Findings {
                 path,
                 "was not checked to its end, or commands were lost, repeated or reordered",
             );
+        }
+        let verification = result.verification.as_ref();
+        let replies = verification.is_some_and(|it| it.reply_blocks_wrong + it.slots_gone > 0);
+        if replies || result.history.as_ref().is_some_and(|it| it.is_wrong()) {
+            self.note(path, "gave wrong answers, or chosen slots are gone");
         }
         // Nobody watches or calibrates other machines from here.
         if !result.hosts.is_empty() {

@@ -68,7 +68,12 @@ fn words(listed: &Listed, out: &str, can_run: CommandCheck) -> Result<Vec<String
 
 /// A sweep finds out by itself which of its runs are missing.
 fn measure(words: &[String], folder: &Path) -> anyhow::Result<()> {
-    if Published::is_in(folder) && words[1] != "sweep" {
+    if folder.exists() && words[1] != "sweep" {
+        anyhow::ensure!(
+            Published::is_in(folder),
+            "{}: was interrupted or has failed; remove this folder, and the same command goes on from here",
+            folder.display()
+        );
         return Ok(());
     }
     let ended = child::output(child::synod()?.args(&words[1..]), Stderr::Shown)?;
