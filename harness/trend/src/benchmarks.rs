@@ -104,8 +104,13 @@ impl Benchmarks<'_> {
         command.arg("--out").arg(self.folder.join(names::RUNS));
         let result: RunResult =
             answer(&mut command)?.map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
-        let disturbed = result.machine_use.iter().flat_map(MachineUse::complaints);
-        let remarks = disturbed.chain(result.problems.iter().cloned());
+        // Its figures mean nothing, and would hide the changes of the others.
+        anyhow::ensure!(
+            !result.has_failed(),
+            "{name}: {}",
+            result.problems.join("; ")
+        );
+        let remarks = result.machine_use.iter().flat_map(MachineUse::complaints);
         self.notes
             .extend(remarks.map(|remark| format!("{name}: {remark}.")));
         Ok(result)

@@ -53,6 +53,11 @@ pub fn run(arguments: &TrendArguments) -> anyhow::Result<()> {
     };
     let mut benchmarks = Vec::from_iter(measuring.instructions()?);
     benchmarks.extend(measuring.runs(arguments.repeat)?);
+    anyhow::ensure!(
+        !benchmarks.is_empty(),
+        "nothing was measured. {}",
+        notes.join(" ")
+    );
     let trend = Trend {
         schema_version: SCHEMA_VERSION,
         command_line: command_line::recorded(),
