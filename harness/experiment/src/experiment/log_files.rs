@@ -36,12 +36,14 @@ impl Plan {
         let distance = self
             .snapshot_distance_bytes
             .unwrap_or(Limits::default().snapshot_distance_bytes);
-        // Twice the distance of two snapshots is kept for replicas that were away. The logs of the libraries only grow.
-        let bytes_max = match self.subject.system {
-            System::Synod => 3 * distance,
-            _ => (GROWING_BYTES_MAX / self.logs_on_one_disk()).max(3 * distance),
+        let expected = self.log_bytes_per_s() * seconds;
+        let bytes = match self.subject.system {
+            // Twice the distance of two snapshots is kept for replicas that were away.
+            System::Synod => expected.min(3 * distance),
+            // The logs of the libraries only grow, so one that is faster than expected would be slowed down for it.
+            _ => (expected * 3 / 2)
+                .min((GROWING_BYTES_MAX / self.logs_on_one_disk()).max(3 * distance)),
         };
-        let bytes = (self.log_bytes_per_s() * seconds).min(bytes_max);
         let segments = bytes.div_ceil(SEGMENT_BYTES_DEFAULT);
         // Two are always kept ready.
         let all = segments + SEGMENTS_USUAL - 1;
@@ -132,6 +134,12 @@ mod tests {
         let mut library = plan(busy, |experiment| experiment.seconds = 20);
         library.subject.system = System::RaftRs;
         assert_eq!(library.segments_at_start(), Some(26), "it uses none again");
+        library.seconds = 5;
+        assert_eq!(
+            library.segments_at_start(),
+            Some(18),
+            "it has some to spare"
+        );
         assert_eq!(ready(Load::open(1000, 4), |_| ()), None);
         // Two are ready behind the second one.
         assert_eq!(ready(Load::closed(64, 4), |_| ()), Some(4));
