@@ -28,6 +28,8 @@ class Runs:
         self.last = None
         # The cores that the hypervisor took from each run.
         self.stolen = []
+        # The files of a log that a run has begun before they were filled with zeros, by system.
+        self.new_files = {}
         # What every command is started by, if by anything.
         self.prefix = []
 
@@ -51,6 +53,8 @@ class Runs:
         result = self.least_disturbed(command, seconds)
         if result.get("machine_use"):
             self.stolen.append(stolen(result))
+        new_files = result.get("replica_counters", {}).get("wal_segments_preallocated", 0)
+        self.new_files.setdefault(system, []).append(new_files)
         # A run that is confined to one core names another machine than the rest of its table.
         self.last = self.last if self.prefix else result
         return result
@@ -123,9 +127,21 @@ def tail(result):
     return p99(result) / p50(result)
 
 
-def at_least(target, value):
-    return {"value": round(value, 3), "target": f">= {target}", "met": value >= target}
+def ratios(results, others, figure):
+    """Each run is divided by the other one of its round, which has met much the same machine."""
+    return [figure(one) / figure(other) for one, other in zip(results, others)]
 
 
-def at_most(target, value):
-    return {"value": round(value, 3), "target": f"<= {target}", "met": value <= target}
+def at_least(target, found):
+    return judged(found, f">= {target}", lambda value: value >= target)
+
+
+def at_most(target, found):
+    return judged(found, f"<= {target}", lambda value: value <= target)
+
+
+def judged(found, target, meets):
+    """One figure, or the median of a list of them."""
+    if not isinstance(found, list):
+        return {"value": round(found, 3), "target": target, "met": meets(found)}
+    return {**summary(found), "target": target, "met": meets(statistics.median(found)), "met_by": f"{sum(map(meets, found))} of {len(found)}"}

@@ -27,7 +27,7 @@ from bound import bound
 from disk import disk, first_write
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from reference import reference
-from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, summary, tail, throughput
+from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, steady, steady_lingering
 
 TLS = ("raft-rs", "tls")
@@ -42,13 +42,13 @@ def against_rafts(network, payload, least):
         flags = ["--outstanding", 1024, "--payload", payload, "--network", network]
         synod, tcp, tls = runs.several(flags, (SYNOD, TCP, TLS))
         figures = {
-            "commands/s / TCP": at_least(least[0], median(synod, throughput) / median(tcp, throughput)),
-            "commands/s / TLS": at_least(least[1], median(synod, throughput) / median(tls, throughput)),
+            "commands/s / TCP": at_least(least[0], ratios(synod, tcp, throughput)),
+            "commands/s / TLS": at_least(least[1], ratios(synod, tls, throughput)),
         }
         if payload >= 1024:
             # Each command travels to every replica: from its client, or from the leader.
             gigabytes = payload * synod[0]["replicas"] / 1e9
-            figures["CPU seconds per GB moved"] = at_most(1.5, median(synod, cpu) / 1e6 / gigabytes)
+            figures["CPU seconds per GB moved"] = at_most(1.5, [cpu(result) / 1e6 / gigabytes for result in synod])
         return figures
 
     return measure
@@ -58,8 +58,8 @@ def loopback(outstanding, least, cpu_most):
     def measure(runs):
         synod, tcp = runs.several(["--outstanding", outstanding], (SYNOD, TCP))
         return {
-            "commands/s / TCP": at_least(least, median(synod, throughput) / median(tcp, throughput)),
-            "replica CPU per command, us": at_most(cpu_most, median(synod, cpu)),
+            "commands/s / TCP": at_least(least, ratios(synod, tcp, throughput)),
+            "replica CPU per command, us": at_most(cpu_most, list(map(cpu, synod))),
         }
 
     return measure
@@ -67,12 +67,12 @@ def loopback(outstanding, least, cpu_most):
 
 def lone(runs):
     synod, tcp = runs.several(["--outstanding", 1], (SYNOD, TCP))
-    return {"p50 / TCP": at_most(0.75, median(synod, p50) / median(tcp, p50))}
+    return {"p50 / TCP": at_most(0.75, ratios(synod, tcp, p50))}
 
 
 def open_loop(runs):
     (synod,) = runs.several(["--rate", 400_000])
-    return {"replica CPU per command, us": at_most(1.3, median(synod, cpu))}
+    return {"replica CPU per command, us": at_most(1.3, list(map(cpu, synod)))}
 
 
 def slots(runs):
@@ -106,8 +106,8 @@ def nine_replicas(runs):
         return leader["cpu_us_per_command"]
 
     runs.run(["--outstanding", 1024, "--replicas", 9])
-    ratios = [leader_cpu(9) / leader_cpu(3) for _ in range(runs.arguments.repeat)]
-    return {"leader CPU per command, 9 / 3 replicas": at_most(2.6, statistics.median(ratios))}
+    growth = [leader_cpu(9) / leader_cpu(3) for _ in range(runs.arguments.repeat)]
+    return {"leader CPU per command, 9 / 3 replicas": at_most(2.6, growth)}
 
 
 def kills(runs):
@@ -171,7 +171,7 @@ def regions(runs):
     others = [(system, transport) for system in ("raft-rs", "openraft", "omnipaxos") for transport in ("tcp", "tls")]
     synod, *others = runs.several(flags, (SYNOD, *others), seconds=15)
     return {
-        "p99 / p50": at_most(1.8, median(synod, tail)),
+        "p99 / p50": at_most(1.8, list(map(tail, synod))),
         "p99 / lowest p99 of others": at_most(1, median(synod, p99) / min(median(other, p99) for other in others)),
     }
 
@@ -224,7 +224,7 @@ def without_quic(runs):
     figures = {}
     for outstanding in (64, 1024, 16384):
         synod, tcp = runs.several(["--outstanding", outstanding], (("synod", "tcp"), TCP), seconds=3, warmup=1)
-        figures[f"{outstanding:,} outstanding: commands/s / TCP"] = {"value": round(median(synod, throughput) / median(tcp, throughput), 3)}
+        figures[f"{outstanding:,} outstanding: commands/s / TCP"] = summary(ratios(synod, tcp, throughput))
     return figures
 
 
@@ -309,11 +309,14 @@ ROWS = [
 
 
 def table(report):
-    lines = [f"{'row':<16}{'figure':<42}{'value':>10}  {'target':<10}"]
+    lines = [f"{'row':<16}{'figure':<42}{'value':>10}  {'range':<18}{'target':<10}"]
     for row in report["rows"]:
         for figure, known in row["figures"].items():
             verdict = {True: "", False: "MISSED", None: ""}[known.get("met")]
-            lines.append(f"{row['name']:<16}{figure:<42}{known['value']:>10}  {known.get('target', ''):<10}{verdict}".rstrip())
+            if "met_by" in known:
+                verdict = f"{verdict:<8}met by {known['met_by']} runs"
+            spread = " to ".join(map(str, known.get("range", [])))
+            lines.append(f"{row['name']:<16}{figure:<42}{known['value']:>10}  {spread:<18}{known.get('target', ''):<10}{verdict}".rstrip())
         lines += [f"{row['name']:<16}PROBLEM: {problem}" for problem in row["problems"]]
     return "\n".join(lines)
 
@@ -325,6 +328,10 @@ def measure(name, title, way, arguments):
     if runs.stolen:
         # A busy host can hide a miss as well as cause one.
         figures["cores that the hypervisor took"] = summary(runs.stolen)
+    for system, files in runs.new_files.items():
+        # They slow a run down.
+        if any(files):
+            figures[f"unprepared log files of {system}"] = summary(files)
     if runs.discarded:
         figures["disturbed runs that were repeated"] = {"value": runs.discarded}
     last = runs.last
