@@ -39,9 +39,18 @@ impl Replica {
         }
     }
 
-    /// Tells the leader of dropped values, as soon as the disk has room for them.
+    /// Tells the leader of dropped values, as soon as they would be taken.
     pub(super) fn report_missing(&mut self, out: &mut Output) {
+        let next = || {
+            self.acceptor
+                .received(self.promised(), self.slots.commit_index())
+                .next()
+        };
         if self.persist.has_much_room()
+            && self
+                .repair
+                .as_ref()
+                .is_none_or(|repair| !repair.has_chosen_record(next()))
             && let Some(missing) = self.acceptor.take_missing(self.slots.commit_index())
         {
             self.counters.gaps_reported += 1;

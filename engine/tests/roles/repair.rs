@@ -233,7 +233,8 @@ fn what_the_present_leader_sent_meanwhile_is_newer_than_what_was_open() {
 fn the_record_of_a_chosen_slot_is_not_replaced_before_it_is_read_back() {
     let mut one = with_a_hole();
     one.receive(2, accept(OLD, 2, 1, value("stale")));
-    one.receive(2, accept(OLD, 3, 1, value("stale")));
+    let sent = one.receive(2, accept(OLD, 3, 1, value("stale")));
+    assert_eq!(sent, [], "it is not asked for again");
     assert_eq!(one.records.len(), 1, "only that of the missing slot");
     one.receive(3, chosen(2, &["b"]));
     one.at(200).tick();
