@@ -111,8 +111,8 @@ impl<M: StateMachine> Recovery<M> {
         self.replay.promise(disk.promised);
         self.replay.trim(disk.trim_floor);
         let (floor, covers) = (self.replay.trim_floor(), self.replay.covers());
-        let is_alone = self.replay.is_alone();
-        if is_alone && floor > covers.next() {
+        let has_one_voter = self.replay.has_one_voter();
+        if self.replay.is_alone() && floor > covers.next() {
             return Err(RecoveryError::Trimmed { floor, covers });
         }
         // The replica may have crashed between the record of the floor and the actual trimming. If the snapshot that
@@ -123,7 +123,7 @@ impl<M: StateMachine> Recovery<M> {
         let mut replica = self.replay.finish(now, &disk, complete);
         let is_ahead = covers > Slot::ZERO && snapshots.origin(covers) == Origin::Ahead;
         // A lone replica may have nothing but its WAL if the snapshot is lost, unless that is empty: then a backup was restored.
-        let has_others = !is_alone || disk.last == Lsn::ZERO;
+        let has_others = !has_one_voter || disk.last == Lsn::ZERO;
         if is_ahead && floor <= covers && has_others {
             replica.started_ahead(now, covers, &mut self.out);
             for (lsn, record) in self.out.records.drain(..) {

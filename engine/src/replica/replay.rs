@@ -67,7 +67,12 @@ impl Replay {
 
     /// Whether there is no peer that could provide lost slots.
     pub fn is_alone(&self) -> bool {
-        self.slots.members().voters().len() == 1 && !self.config.has_peers()
+        self.has_one_voter() && !self.config.has_peers()
+    }
+
+    /// Whether only one replica votes, as far as this one knows.
+    pub fn has_one_voter(&self) -> bool {
+        self.slots.members().voters().len() == 1
     }
 
     /// The last slot covered by the snapshot.
