@@ -207,6 +207,12 @@ impl Members {
         }
     }
 
+    /// Whether a replica that reports `member_since` has the disk that is known here. A leader counts no other: a later one was
+    /// admitted by a later leader, and may know nothing of the promises that deposed this one.
+    pub fn is_current(&self, replica: ReplicaId, member_since: Slot) -> bool {
+        member_since == self.since(replica)
+    }
+
     /// Whether a replica that reports `member_since` has been readmitted later than that. Its disk is then a
     /// superseded one, and what it holds no longer counts.
     pub fn is_former(&self, replica: ReplicaId, member_since: Slot) -> bool {

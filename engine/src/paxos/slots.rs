@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use crate::entry::{Readmission, VoterChange};
-use crate::ids::{Ballot, Lsn, ReplicaId, ReplicaSet, Slot};
+use crate::entry::Readmission;
+use crate::ids::{Ballot, Lsn, ReplicaSet, Slot};
 use crate::members::Members;
 use crate::message::{AcceptedValue, Value};
 use crate::output::Output;
@@ -52,17 +52,6 @@ impl Slots {
 
     pub fn members(&self) -> &Members {
         &self.members
-    }
-
-    /// Whether a leader with these slots may count the answer of a replica that reports `member_since`. A disk of before has been
-    /// replaced. A later one was admitted by a later leader, unless this one has proposed the same, and knows nothing of its promises.
-    pub fn counts(&self, replica: ReplicaId, member_since: Slot) -> bool {
-        let concerns = |entry: &SlotEntry| {
-            Readmission::decode(&entry.value).is_some_and(|it| it.replica == replica)
-                || VoterChange::decode(&entry.value).is_some_and(|it| it.replica() == replica)
-        };
-        member_since == self.members.since(replica)
-            || member_since > self.commit_index() && self.get(member_since).is_some_and(concerns)
     }
 
     pub fn commit_index(&self) -> Slot {

@@ -90,7 +90,11 @@ impl Replica {
         if ballot != leader.ballot {
             return;
         }
-        if !self.slots.counts(from, confirmed.member_since) {
+        if !self
+            .slots
+            .members()
+            .is_current(from, confirmed.member_since)
+        {
             self.counters.former_lives_ignored += 1;
             return;
         }

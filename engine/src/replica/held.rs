@@ -81,7 +81,7 @@ impl Replica {
         if held.ballot != leader.ballot || held.through >= leader.next() {
             return;
         }
-        if !self.slots.counts(from, held.member_since) {
+        if !self.slots.members().is_current(from, held.member_since) {
             self.counters.former_lives_ignored += 1;
             return;
         }

@@ -294,7 +294,7 @@ impl Replica {
         if accepted.ballot != leader.ballot || accepted.through >= leader.next() {
             return;
         }
-        if !self.slots.counts(from, accepted.member_since) {
+        if !self.slots.members().is_current(from, accepted.member_since) {
             self.counters.former_lives_ignored += 1;
             return;
         }

@@ -1,7 +1,8 @@
 //! A disk of before that is put back, from a copy, after its replica was readmitted with another one: what it says counts
 //! for nobody.
 
-use synod_engine::ids::{Ballot, Incarnation, Slot};
+use synod_engine::entry::VoterChange;
+use synod_engine::ids::{Ballot, Incarnation, ReplicaId, Slot};
 use synod_engine::message::{HeartbeatRole, Message, Record};
 use synod_engine::metrics;
 use synod_engine::replica::Input;
@@ -52,22 +53,9 @@ fn a_disk_of_before_acknowledges_nothing() {
 #[test]
 fn a_disk_of_a_time_that_the_leader_does_not_know_acknowledges_nothing() {
     let (mut one, own) = One::established(config(3));
-    one.step(Input::Entry(request(10).into()));
+    one.step(Input::Change(VoterChange::Remove(ReplicaId(3))));
     one.receive(3, since(2, accepted(own, 2)));
     assert_eq!(one.replica.commit_index(), Slot(1));
-}
-
-/// An earlier leader may have had it chosen, and this one may need that replica to choose it again.
-#[test]
-fn a_disk_whose_readmission_the_leader_has_proposed_acknowledges_it() {
-    let (mut one, own) = One::established(config(3));
-    let incarnation = Incarnation(7);
-    one.receive(
-        3,
-        heartbeat(Ballot::ZERO, HeartbeatRole::Readmitting { incarnation }, 0),
-    );
-    one.receive(3, since(READMITTED, accepted(own, READMITTED)));
-    assert_eq!(one.replica.commit_index(), Slot(READMITTED));
 }
 
 #[test]
