@@ -79,6 +79,11 @@ impl Drop for BlockingWriter {
     }
 }
 
+/// Whether the sync after the next write of a batch serves this one too.
+fn shares_sync<F: SameFile>(write: &GroupWrite<F>, next: Option<&GroupWrite<F>>) -> bool {
+    next.is_some_and(|next| next.file.is_same(&write.file))
+}
+
 /// The state of the thread.
 struct Batches<D> {
     disk: D,
@@ -108,9 +113,7 @@ impl<D: Disk> Batches<D> {
         self.failed |= outcome.is_err();
         let mut writes = batch.drain(..).peekable();
         while let Some(write) = writes.next() {
-            let shares_sync = writes
-                .peek()
-                .is_some_and(|next| next.file.is_same(&write.file));
+            let shares_sync = shares_sync(&write, writes.peek());
             let outcome = match &outcome {
                 Ok(()) => Ok(()),
                 Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
@@ -169,8 +172,7 @@ impl<D: Disk> Batches<D> {
         for (i, write) in batch.iter().enumerate() {
             let bytes = write.buffer.part();
             self.disk.write_at(&write.file, write.offset, bytes)?;
-            let next = batch.get(i + 1);
-            if next.is_none_or(|next| !next.file.is_same(&write.file)) {
+            if !shares_sync(write, batch.get(i + 1)) {
                 self.disk.sync(&write.file)?;
             }
         }
