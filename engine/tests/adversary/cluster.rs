@@ -42,7 +42,7 @@ impl Cluster {
             tick: 0,
             nodes: nodes.collect(),
             links: Links::default(),
-            oracle: Oracle::new(founders),
+            oracle: Oracle::new(plan.quorums),
             is_traced,
         }
     }
@@ -61,12 +61,13 @@ impl Cluster {
 
     pub fn recover(&mut self) {
         self.heal();
+        let before = self.oracle.known();
         for tick in 0..RECOVERY {
             self.advance();
-            if self.has_recovered() {
+            if self.oracle.known() > before && self.has_recovered() {
                 return self.oracle.count(Event::Recovery);
             }
-            if tick % 50 == 0 {
+            if tick % 20 == 0 {
                 self.submit();
             }
         }
@@ -113,11 +114,16 @@ impl Cluster {
 
     fn turn(&mut self, at: usize, inputs: Vec<Input>) {
         let now = self.now();
-        for input in inputs {
-            self.step(at, input);
+        let gap = self.tick - std::mem::replace(&mut self.nodes[at].last_turn, self.tick);
+        if gap > 1 && self.dice.permille(500) {
+            let gap_ns = gap * TICK_NS;
+            self.step(at, Input::Paused { gap_ns });
         }
         if self.tick >= self.nodes[at].stalled_until && !self.dice.permille(self.rates.losses) {
             self.work_on_disk(at);
+        }
+        for input in inputs {
+            self.step(at, input);
         }
         let node = &self.nodes[at];
         let is_due = node.replica().is_some_and(|it| now >= it.deadline());
@@ -141,7 +147,13 @@ impl Cluster {
             }
             self.step(at, input);
         }
-        if let Some(lsn) = self.nodes[at].disk.sync(&mut self.dice) {
+        let node = &mut self.nodes[at];
+        if let Some(before) = node.replica().map(Replica::durable)
+            && let Some(lsn) = node.disk.sync(&mut self.dice)
+        {
+            for (slot, ballot) in node.disk.votes_after(before) {
+                self.oracle.note_vote(node, slot, ballot);
+            }
             self.step(at, Input::Durable(lsn));
         }
         while self.nodes[at].has_reads() && self.dice.permille(900) {

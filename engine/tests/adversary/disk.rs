@@ -123,6 +123,16 @@ impl Disk {
         })
     }
 
+    /// What was accepted in the durable records after this one.
+    pub fn votes_after(&self, lsn: Lsn) -> Vec<(Slot, Ballot)> {
+        let records = self.records[lsn.0 as usize..self.durable].iter();
+        let votes = records.filter_map(|stored| match &stored.record {
+            Record::Accepted(accept) => Some((accept.slot, accept.ballot)),
+            _ => None,
+        });
+        votes.collect()
+    }
+
     pub fn crash(&mut self, dice: &mut Dice) {
         if dice.permille(500) {
             self.sync(dice);
@@ -160,7 +170,7 @@ impl Disk {
         slots.take(count).map_while(value).collect()
     }
 
-    /// What `Recovery` does, without a state machine.
+    /// The replay of `Recovery`, from the newest snapshot.
     pub fn recover(
         &mut self,
         (now, config): (Time, Config),

@@ -48,6 +48,8 @@ impl Cluster {
     pub fn ambush(&mut self, at: usize) {
         if self.rates.wipes > 0 && self.dice.permille(300) && self.may_lose(at) {
             self.wipe(at);
+        } else if self.rates.crashes > 0 && self.dice.permille(300) {
+            self.crash(at);
         } else {
             self.delay(at);
         }
@@ -63,27 +65,22 @@ impl Cluster {
     }
 
     /// Holds up a replica, its disk or some of its links.
-    pub fn delay(&mut self, at: usize) {
+    fn delay(&mut self, at: usize) {
         let until = self.some_time_from_now();
-        let kind = self.dice.below(8);
+        let kind = self.dice.below(16);
+        match kind {
+            ..6 => {}
+            6..9 => self.partition(at, until),
+            _ => self.isolate(at, until),
+        }
         let node = &mut self.nodes[at];
         let (what, end) = match kind {
-            0 => ("is paused", &mut node.paused_until),
-            1 => ("has a stalled disk", &mut node.stalled_until),
+            ..2 => ("is paused", &mut node.paused_until),
+            2..4 => ("has a stalled disk", &mut node.stalled_until),
+            6.. if self.dice.permille(500) => return,
             _ => ("misses its deadlines", &mut node.unhurried_until),
         };
-        if kind > 2 {
-            match self.dice.permille(300) {
-                true => self.partition(at, until),
-                false => self.isolate(at, until),
-            }
-            if self.dice.permille(500) {
-                return;
-            }
-            self.nodes[at].unhurried_until = until + self.dice.magnitude(4);
-        } else {
-            *end = until;
-        }
+        *end = until;
         self.trace(at, format_args!("{what} until {until}"));
     }
 

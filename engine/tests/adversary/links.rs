@@ -9,7 +9,7 @@ use synod_engine::replica::Replica;
 
 use crate::dice::Dice;
 
-/// Behind so many waiting messages, heartbeats are dropped.
+/// Behind this many waiting messages, heartbeats are dropped.
 const WAITING_MAX: usize = 24;
 /// Old messages that are kept for each link and kind.
 const OLD_MAX: usize = 12;
@@ -30,7 +30,7 @@ pub struct Link {
 }
 
 /// Messages that a fault may single out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Heartbeat,
     Prepare,
@@ -74,7 +74,7 @@ impl Links {
         self.0.entry((from, to)).or_default()
     }
 
-    /// Ends all faults, and forgets the old messages.
+    /// Ends all faults, and drops all messages.
     pub fn heal(&mut self) {
         self.0.clear();
     }
@@ -116,9 +116,11 @@ impl Link {
         old.push(Rc::new(message));
     }
 
-    /// Some old messages of one kind, in order, that this replica does not refuse out of hand.
+    /// Some old messages of one kind, in order. Most of those that this replica would ignore are left out.
     pub fn echoes(&self, kind: Kind, to: &Replica, dice: &mut Dice) -> Vec<Message> {
+        let takes_any = dice.permille(100);
         let is_of_interest = |message: &&Message| match message {
+            _ if takes_any => true,
             Message::Accept(it) => it.ballot >= to.promised() && it.slot > to.commit_index(),
             Message::Prepare(it) => it.ballot >= to.promised(),
             Message::Promise(it) => it.ballot == to.promised(),

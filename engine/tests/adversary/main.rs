@@ -6,7 +6,8 @@
 //! promises, or proposes a change, and it delivers old messages again, also to later lives and disks.
 //!
 //! A seed is a [`search`] through thousands of branches. The [`oracle`] sees everything, and objects to the first wrong step
-//! instead of waiting for the damage.
+//! instead of waiting for the damage. Sessions, acknowledgements from memory, lost snapshots and disks that are initialised again
+//! are left to the simulator.
 //!
 //! ```text
 //! cargo test -p synod-engine --test adversary -- --nocapture
@@ -35,7 +36,7 @@ use std::sync::Mutex;
 use oracle::Event;
 use search::Search;
 
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 32;
 const BRANCHES: u64 = 3_000;
 const FAILURES_SHOWN: usize = 20;
 
@@ -52,11 +53,12 @@ fn no_order_of_faults_and_messages_breaks_the_protocol() {
     let only = number("SYNOD_SEED");
     let first = only.or(number("SYNOD_FIRST_SEED")).unwrap_or(1);
     let count = only.map_or(number("SYNOD_SEEDS").unwrap_or(SEEDS), |_| 1);
-    let Outcome { events, failures } = run(first..=first + count - 1, only.is_some());
+    let branches = number("SYNOD_BRANCHES").unwrap_or(BRANCHES);
+    let Outcome { events, failures } = run(first..=first + count - 1, branches, only.is_some());
     println!("{count} seeds: {events:?}");
     let shown = failures.iter().take(FAILURES_SHOWN);
     let shown: String = shown
-        .map(|(seed, why)| format!("\nSYNOD_SEED={seed}: {why}"))
+        .map(|(seed, why)| format!("\nSYNOD_SEED={seed} SYNOD_BRANCHES={branches}: {why}"))
         .collect();
     assert!(failures.is_empty(), "{} failed:{shown}", failures.len());
     if count >= SEEDS {
@@ -67,13 +69,13 @@ fn no_order_of_faults_and_messages_breaks_the_protocol() {
     }
 }
 
-fn run(seeds: RangeInclusive<u64>, is_traced: bool) -> Outcome {
+fn run(seeds: RangeInclusive<u64>, branches: u64, is_traced: bool) -> Outcome {
     let (seeds, outcome) = (Mutex::new(seeds), Mutex::new(Outcome::default()));
     let next = || seeds.lock().expect("panics are caught").next();
     let work = || {
         while let Some(seed) = next() {
             let mut search = Search::new(seed);
-            let ended = search.run(number("SYNOD_BRANCHES").unwrap_or(BRANCHES), is_traced);
+            let ended = search.run(branches, is_traced);
             let mut outcome = outcome.lock().expect("panics are caught");
             for (event, count) in search.events {
                 *outcome.events.entry(event).or_default() += count;

@@ -24,9 +24,10 @@ pub struct Node {
     pub process: Option<Process>,
     pub health: Health,
     pub questions: Questions,
+    pub last_turn: u64,
     /// Until this tick it has no turn, and does not start.
     pub paused_until: u64,
-    /// Until this tick it is not told of its deadlines, so it goes on to lead or to stand.
+    /// Until this tick it is not told of its deadlines, so it keeps leading or standing.
     pub unhurried_until: u64,
     /// Until this tick its disk completes nothing.
     pub stalled_until: u64,
@@ -34,6 +35,8 @@ pub struct Node {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
+    /// It has never had a vote.
+    New,
     Whole,
     /// Records were lost while it was running, and it has not started since.
     Damaged,
@@ -55,7 +58,7 @@ pub struct Process {
     snapshot: SnapshotTask,
 }
 
-/// Of those with which leaders have asked a replica to confirm them.
+/// The highest and the latest `Confirm` that a replica has received.
 #[derive(Clone, Copy, Default)]
 pub struct Questions {
     pub highest: Confirmation,
@@ -77,8 +80,9 @@ impl Node {
             id,
             disk: Disk::new(incarnation),
             process: None,
-            health: Health::Whole,
+            health: Health::New,
             questions: Questions::default(),
+            last_turn: 0,
             paused_until: 0,
             unhurried_until: 0,
             stalled_until: 0,
@@ -111,9 +115,7 @@ impl Node {
 
     /// Hands the disk its part of an output. Parts of snapshots become messages at once.
     pub fn store(&mut self, out: &mut Output) {
-        let Some(process) = &mut self.process else {
-            return;
-        };
+        let process = self.process.as_mut().expect("it has had a step");
         for (_, record) in out.records.drain(..) {
             self.disk.append(record);
         }

@@ -44,10 +44,10 @@ impl Cluster {
         let is_durable = replica.durable() == replica.appended();
         if replica.is_removed() || replica.is_superseded() || replica.recognised_by().is_some() {
             self.wipe(at);
-        } else if node.health == Health::Recovering && replica.may_promise() && is_durable {
+        } else if node.health != Health::Damaged && replica.may_promise() && is_durable {
             let node = &mut self.nodes[at];
-            node.health = Health::Whole;
-            if node.disk.incarnation == Incarnation::FOUNDING {
+            let health = std::mem::replace(&mut node.health, Health::Whole);
+            if health == Health::Recovering && node.disk.incarnation == Incarnation::FOUNDING {
                 self.oracle.count(Event::RepairedDisk);
             }
         } else if node.health == Health::Damaged && self.dice.permille(30) {
@@ -55,7 +55,7 @@ impl Cluster {
         }
     }
 
-    /// One of the replicas that believe to lead.
+    /// One of the replicas that believe they lead.
     fn some_leader(&mut self) -> Option<usize> {
         let serves = |at: &usize| self.nodes[*at].replica().is_some_and(Replica::serves);
         let leaders: Vec<usize> = (0..self.nodes.len()).filter(serves).collect();
@@ -125,7 +125,7 @@ impl Cluster {
         let Ok(change) = leader.change_of_voters(self.now(), request) else {
             return;
         };
-        // Of two voters, the second must not lose its disk at the very moment at which it is added.
+        // A quorum may need the new voter, so it must not have lost its disk since it was heard.
         let is_there = match change {
             VoterChange::Add(added) => node.disk.incarnation == added.incarnation,
             VoterChange::Remove(_) => true,

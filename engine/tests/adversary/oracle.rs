@@ -17,7 +17,7 @@ use crate::node::{Node, Process};
 #[derive(Clone)]
 pub struct Oracle {
     pub events: BTreeMap<Event, u64>,
-    /// The value of each slot from the first, and a ballot at or below which it was chosen.
+    /// The value of each slot from the first, and the ballot at which it was chosen.
     chosen: Vec<(Ballot, Value)>,
     /// The members after each number of slots.
     members: Vec<Rc<Members>>,
@@ -25,10 +25,11 @@ pub struct Oracle {
     pub admissions: Vec<Slot>,
     /// Everything that any leader has proposed.
     proposed: BTreeMap<Slot, BTreeMap<Ballot, Value>>,
+    /// Who has accepted each proposal durably.
+    votes: BTreeMap<(Slot, Ballot), ReplicaSet>,
     leaders: BTreeSet<Ballot>,
-    /// The sizes that replicas have had for each number of voters.
-    quorums: BTreeMap<u8, Quorums>,
-    /// The highest ballot at which anything was chosen.
+    founding: Quorums,
+    /// The highest ballot whose leader has served.
     pub established: Ballot,
     /// The last question whose lease a leader has given up.
     pub given_up: Confirmation,
@@ -63,15 +64,16 @@ impl Event {
 }
 
 impl Oracle {
-    pub fn new(founders: u8) -> Oracle {
+    pub fn new(founding: Quorums) -> Oracle {
         Oracle {
             events: BTreeMap::new(),
             chosen: Vec::new(),
-            members: vec![Rc::new(Members::founding(founders))],
+            members: vec![Rc::new(Members::founding(founding.replicas))],
             admissions: Vec::new(),
             proposed: BTreeMap::new(),
             leaders: BTreeSet::new(),
-            quorums: BTreeMap::new(),
+            votes: BTreeMap::new(),
+            founding,
             established: Ballot::ZERO,
             given_up: Confirmation::default(),
         }
@@ -93,12 +95,17 @@ impl Oracle {
         }
         let promised = process.replica.promised();
         for (slot, value) in &out.chosen {
-            self.learn(id, promised, *slot, value);
+            self.learn(id, *slot, value);
+        }
+        if process.replica.serves() && promised > self.established {
+            self.established = promised;
+            self.count(Event::Leadership);
         }
         for outgoing in &out.messages {
             match &outgoing.message {
                 Message::Heartbeat(heartbeat) => process.role = heartbeat.role,
-                Message::Promise(promise) => disk.promised = disk.promised.max(promise.ballot),
+                Message::Prepare(prepare) => disk.promised = disk.promised.max(prepare.ballot),
+                Message::Promise(promise) => self.note_promise(id, disk, promise),
                 Message::Accepted(accepted) => self.note_acknowledgement(id, disk, accepted),
                 Message::TakeOver(it) => {
                     let (ballot, number) = (it.ballot, it.lease_void_through);
@@ -168,19 +175,24 @@ impl Oracle {
         })
     }
 
-    /// The new disk of a replica has promised nothing, so the promise of its old one keeps no lower ballot from choosing.
+    /// A promise from a replaced disk does not count, because the new disk may still accept lower ballots.
     fn check_election(&self, process: &Process, ballot: Ballot) {
         let config = process.replica.config();
-        let valid = process
-            .promises
-            .iter()
-            .filter(|(from, it)| !self.is_void(*from, it));
+        let promises = process.promises.iter();
+        let valid = promises.filter(|(from, it)| !self.is_void(*from, it));
         let valid: ReplicaSet = valid.map(|(from, _)| *from).collect();
-        let is_quorum = valid.len() + 1 >= usize::from(config.quorums.prepare);
-        assert!(
-            is_quorum,
-            "{ballot} leads with the promise of a replaced disk"
-        );
+        let count = valid.intersection(config.voters).len() + 1;
+        let is_quorum = count >= usize::from(config.quorums.prepare);
+        assert!(is_quorum, "{ballot} leads with only {count} valid promises");
+    }
+
+    /// A record of an accepted value has become durable. A leader counts its own without a message.
+    pub fn note_vote(&mut self, node: &mut Node, slot: Slot, ballot: Ballot) {
+        let votes = self.votes.entry((slot, ballot));
+        votes.or_insert(ReplicaSet::EMPTY).insert(node.id);
+        if ballot.replica == node.id {
+            node.disk.acknowledged.insert(slot, ballot);
+        }
     }
 
     fn note_proposal(&mut self, accept: &Accept) {
@@ -205,20 +217,25 @@ impl Oracle {
         }
     }
 
-    fn learn(&mut self, id: ReplicaId, promised: Ballot, slot: Slot, value: &Value) {
+    fn learn(&mut self, id: ReplicaId, slot: Slot, value: &Value) {
         if let Some(known) = self.value(slot) {
             return assert!(known == value, "{id} learns a second value for {slot}");
         }
         assert_eq!(slot, self.known().next(), "{id} skips a slot");
         let mut members = self.members_after(self.known());
+        let voters = members.voters();
+        let quorum = usize::from(self.founding.resized(voters.len() as u8).accept);
+        let mut votes = self
+            .votes
+            .range((slot, Ballot::ZERO)..(slot.next(), Ballot::ZERO));
+        let Some((&(_, ballot), _)) = votes.find(|(_, it)| it.intersection(voters).len() >= quorum)
+        else {
+            panic!("{id} learns {slot}, which no quorum has accepted");
+        };
         members.note(slot, value);
         self.members.push(Rc::new(members));
-        self.chosen.push((promised, value.clone()));
+        self.chosen.push((ballot, value.clone()));
         self.check_proposals(slot);
-        if promised > self.established {
-            self.established = promised;
-            self.count(Event::Leadership);
-        }
         if is_about_members(value) {
             self.admissions.push(slot);
             let change = VoterChange::decode(value);
@@ -244,18 +261,40 @@ impl Oracle {
         }
     }
 
-    /// A replica that would promise has all that its disk has acknowledged, unless a later leader has made sure that it is never
-    /// chosen.
+    /// What a disk has acknowledged above a slot, except what a later leader has made sure is never chosen.
+    fn owed<'a>(
+        &'a self,
+        disk: &'a Disk,
+        above: Slot,
+    ) -> impl Iterator<Item = (Slot, Ballot)> + 'a {
+        let acknowledged = disk.acknowledged.range(above.next()..);
+        acknowledged
+            .map(|(slot, ballot)| (*slot, *ballot))
+            .filter(|(slot, ballot)| {
+                let chosen = self.chosen.get(slot.0 as usize - 1);
+                self.established <= *ballot || chosen.is_some_and(|(at, _)| at <= ballot)
+            })
+    }
+
+    fn note_promise(&self, id: ReplicaId, disk: &mut Disk, promise: &Promise) {
+        disk.promised = disk.promised.max(promise.ballot);
+        for (slot, ballot) in self.owed(disk, promise.commit_index) {
+            let mut listed = promise.accepted.iter().filter(|it| it.slot == slot);
+            let is_told =
+                listed.any(|it| it.ballot >= ballot || Some(&it.value) == self.value(slot));
+            assert!(is_told, "the promise of {id} hides {slot} of {ballot}");
+        }
+    }
+
+    /// The same for a replica that would promise, whether or not anybody asks.
     fn check_memory(&self, replica: &Replica, disk: &Disk) {
         let id = replica.config().replica;
-        for (slot, ballot) in disk.acknowledged.range(replica.commit_index().next()..) {
-            let chosen = self.chosen.get(slot.0 as usize - 1);
-            let is_kept = replica.value(*slot).is_some_and(|kept| {
-                let mut proposals = self.proposed[slot].range(ballot..);
-                Some(kept) == self.value(*slot) || proposals.any(|(_, value)| value == kept)
+        for (slot, ballot) in self.owed(disk, replica.commit_index()) {
+            let is_kept = replica.value(slot).is_some_and(|kept| {
+                let mut proposals = self.proposed[&slot].range(ballot..);
+                Some(kept) == self.value(slot) || proposals.any(|(_, value)| value == kept)
             });
-            let is_void = self.established > *ballot && chosen.is_none_or(|(at, _)| at > ballot);
-            assert!(is_kept || is_void, "{id} has forgotten {slot} of {ballot}");
+            assert!(is_kept, "{id} has forgotten {slot} of {ballot}");
         }
     }
 
@@ -292,16 +331,19 @@ impl Oracle {
     }
 
     /// Judges a replica at the end of its turn.
-    pub fn check_state(&mut self, node: &Node) {
+    pub fn check_state(&self, node: &Node) {
         let Some(replica) = node.replica() else {
             return;
         };
         let (id, config) = (node.id, replica.config());
         let members = &self.members[replica.commit_index().0 as usize];
+        assert_eq!(*replica.members(), **members, "the members of {id}");
         assert_eq!(config.voters, members.voters(), "the voters of {id}");
-        let usual = self.quorums.entry(config.voters.len() as u8);
-        let usual = *usual.or_insert(config.quorums);
-        assert_eq!(config.quorums, usual, "the quorums of {id}");
+        let sizes = match config.voters.len() as u8 {
+            replicas if replicas == self.founding.replicas => self.founding,
+            replicas => self.founding.resized(replicas),
+        };
+        assert_eq!(config.quorums, sizes, "the quorums of {id}");
         if replica.may_promise() {
             self.check_memory(replica, &node.disk);
         }

@@ -42,15 +42,15 @@ pub struct Rates {
     pub wipes: u64,
     pub holes: u64,
     pub crashes: u64,
-    /// Of all faults that only delay or drop.
+    /// The chance of a fault that only delays or drops.
     pub delays: u64,
-    /// That such a fault ends early.
+    /// The chance that such a fault ends early.
     pub reliefs: u64,
-    /// That old messages arrive.
+    /// The chance that old messages arrive.
     pub echoes: u64,
-    /// For each message.
+    /// The chance that a message is lost, that it is late, and that a disk is.
     pub losses: u64,
-    /// For each step in which a replica sends something that decides much.
+    /// The chance of a fault just after a replica has sent something that decides much.
     pub ambushes: u64,
     /// Whether leaders, and candidates that have a promise, are not told of their deadlines.
     pub is_patient: bool,

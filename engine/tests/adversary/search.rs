@@ -2,6 +2,7 @@
 //! a cluster for each situation that it has seen, and goes on from those of the rarest ones (Ecoffet et al., "First return, then
 //! explore", Nature 2021).
 
+use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
@@ -16,11 +17,11 @@ use crate::situation::Situation;
 const BRANCH_TICKS: u64 = 24;
 /// Older clusters take long to copy.
 const TICKS_MAX: u64 = 1_500;
-/// A branch begins with the rarest of so many situations.
+/// A branch begins with the rarest of this many situations.
 const CANDIDATES: usize = 4;
-/// The cluster of a situation is replaced after about so many visits, or sooner.
+/// The cluster of a situation is replaced after about this many visits, or sooner.
 const RENEWAL_INTERVAL: u64 = 64;
-/// A cluster that must recover is healed after one of so many branches.
+/// A cluster that must recover is healed after one in this many branches.
 const HEALING_INTERVAL: u64 = 8;
 
 pub struct Search {
@@ -80,12 +81,16 @@ impl Search {
                 *self.events.entry(event).or_default() += count;
             }
             if let Err(panic) = ended {
+                let why = words(panic);
                 if is_traced {
-                    let _ = catch_unwind(AssertUnwindSafe(|| self.repeat(&history)));
+                    let again = catch_unwind(AssertUnwindSafe(|| self.repeat(&history)));
+                    assert_eq!(
+                        again.err().map(words),
+                        Some(why.clone()),
+                        "the trace differs"
+                    );
                 }
-                let words = panic.downcast_ref::<&str>().map(|it| it.to_string());
-                let words = words.or(panic.downcast_ref::<String>().cloned());
-                return Err(words.unwrap_or_default());
+                return Err(why);
             }
         }
         if is_traced {
@@ -163,4 +168,10 @@ impl Search {
         }
         cluster.recover();
     }
+}
+
+fn words(panic: Box<dyn Any + Send>) -> String {
+    let fixed = panic.downcast_ref::<&str>().map(|it| it.to_string());
+    let words = fixed.or(panic.downcast_ref::<String>().cloned());
+    words.unwrap_or_default()
 }

@@ -16,7 +16,7 @@ use crate::plan::Subject;
 pub struct Situation {
     /// A hash of all that matters.
     pub key: u64,
-    /// How many things come together of which the protocol has to beware.
+    /// How many dangerous conditions hold at once.
     pub hazards: usize,
 }
 
@@ -141,6 +141,7 @@ fn lease(cluster: &Cluster, node: &Node, replica: &Replica) -> Situation {
         replica.hands_over_to().is_some(),
     );
     let own = Situation::new(&[is_renewed && is_behind, is_deposed], details);
+    // This is the rarest hazard, so it counts twice.
     let overtaken = Situation::new(&[is_renewed && is_behind && highest > given_up; 2], ());
     own.with(overtaken)
         .with(Situation::new(&[has_lease(replica)], ()))
