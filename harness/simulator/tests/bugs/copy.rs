@@ -159,6 +159,8 @@ pub fn limited(program: &Path, switches: &str, cpu_seconds: u64) -> Command {
         .arg(program)
         .env("SYNOD_PLANTED", switches)
         .env("RUST_BACKTRACE", "0")
+        // That is meant for the hunt. Tests that read it as well would exceed their time, with a bug or without.
+        .env_remove("SYNOD_SEEDS")
         // A property that fails is to say so, not to find the smallest case and write it down.
         .env("PROPTEST_MAX_SHRINK_ITERS", "0")
         .env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1")
