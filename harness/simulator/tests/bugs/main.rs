@@ -39,6 +39,8 @@ const TESTS: [(&str, &[&str]); 5] = [
     (
         "synod-engine",
         &[
+            // First, because it is of more interest than a test that was written for the very bug.
+            "adversary",
             "synod_engine",
             "client_session",
             "golden",

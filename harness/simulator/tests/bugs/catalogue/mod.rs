@@ -6,6 +6,7 @@ mod client;
 mod consensus;
 mod held;
 mod leases;
+mod orders;
 mod packets;
 mod queries;
 mod recovery;
@@ -173,6 +174,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         savings::BUGS,
         waits::BUGS,
         packets::BUGS,
+        orders::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }
