@@ -225,9 +225,10 @@ impl Oracle {
         let mut members = self.members_after(self.known());
         let voters = members.voters();
         let quorum = usize::from(self.founding.resized(voters.len() as u8).accept);
-        let mut votes = self
-            .votes
-            .range((slot, Ballot::ZERO)..(slot.next(), Ballot::ZERO));
+        // What was proposed before these voters were chosen was meant for others.
+        let change = self.chosen[..members.changed().0 as usize].last();
+        let since = change.map_or(Ballot::ZERO, |(at, _)| *at);
+        let mut votes = self.votes.range((slot, since)..(slot.next(), Ballot::ZERO));
         let Some((&(_, ballot), _)) = votes.find(|(_, it)| it.intersection(voters).len() >= quorum)
         else {
             panic!("{id} learns {slot}, which no quorum has accepted");
