@@ -2,6 +2,7 @@
 //! root; where that or a loop device is missing, a line says so and nothing is tested.
 
 use std::io::Write;
+use std::net::UdpSocket;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::Arc;
@@ -219,16 +220,49 @@ fn a_replica_that_is_stopped_says_that_it_waits_for_its_disk() {
     disk.freeze("--freeze").expect("it froze");
     std::thread::scope(|scope| {
         let stopping = scope.spawn(|| replica.stop());
-        let log = || std::fs::read_to_string(files.log(1)).expect("its log");
-        let since = Instant::now();
-        while !log().contains("waits for its disk") && since.elapsed() < FROZEN_MAX {
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        let (said, has_ended) = (log(), stopping.is_finished());
+        let (said, has_ended) = (log_with_notice(&files, 1), stopping.is_finished());
         disk.freeze("--unfreeze").expect("it thawed");
         assert!(said.contains("waits for its disk") && !has_ended, "{said}");
         assert_eq!(stopping.join().expect("it ends"), Some(0));
     });
+}
+
+#[test]
+#[ignore = "needs root and loop devices; see CONTRIBUTING.md"]
+fn a_replica_that_fails_says_why_and_closes_its_port_before_it_waits_for_its_disk() {
+    let _turn = one_at_a_time();
+    let directory = directory();
+    let disk = Disk::make(directory.path()).expect("a disk that can freeze");
+    let files = Files::make(directory.path(), REPLICAS);
+    let mut replicas = start(&files);
+    let id = FROZEN.to_string();
+    wait_until("it has no vote", || {
+        files.counter(FROZEN, metrics::APPLIED) > Some(0)
+            && files.admin(&["remove", &id, "--dry-run"]).code == Some(0)
+    });
+    disk.freeze("--freeze").expect("it froze");
+    let removal = files.admin(&["remove", &id]);
+    let said = log_with_notice(&files, FROZEN);
+    let port = files.ports[usize::from(FROZEN) - 1];
+    let is_free = UdpSocket::bind(("127.0.0.1", port)).is_ok();
+    disk.freeze("--unfreeze").expect("it thawed");
+    assert_eq!(removal.code, Some(0), "{}", removal.stderr);
+    assert!(said.contains("was removed from the cluster"), "{said}");
+    assert!(said.contains("waits for its disk") && is_free, "{said}");
+    let removed = replicas.pop().flatten().expect("it was started");
+    assert_eq!(removed.ended(), Some(2));
+}
+
+/// The log of a replica, once it says that it waits for its disk or has had enough time for that.
+fn log_with_notice(files: &Files, id: u8) -> String {
+    let since = Instant::now();
+    loop {
+        let log = std::fs::read_to_string(files.log(id)).expect("its log");
+        if log.contains("waits for its disk") || since.elapsed() >= FROZEN_MAX {
+            return log;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 /// The same as a fault of `synod run`, which makes the disks itself.

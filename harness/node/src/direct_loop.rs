@@ -83,8 +83,25 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
         running.result(ended)
     }
 
+    /// The life of the thread.
+    fn run(mut self, stop: &OwnedFd) -> anyhow::Result<()> {
+        match self.turns(stop) {
+            Ok(Ending::Retired) => {
+                // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
+                let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+                runtime.block_on(self.node.close());
+                Ok(())
+            }
+            Ok(Ending::AtOnce) => Ok(()),
+            Err(why) => {
+                self.node.abandon(&why);
+                Err(why)
+            }
+        }
+    }
+
     /// Runs until the replica has retired after something is written to `stop`, or until it fails.
-    fn turns(mut self, stop: &OwnedFd) -> anyhow::Result<()> {
+    fn turns(&mut self, stop: &OwnedFd) -> anyhow::Result<Ending> {
         self.node.bind_to_thread();
         let mut arrivals = Vec::new();
         let mut woken = Woken {
@@ -111,17 +128,14 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
             let spinning = self.idle_spin.start(self.clock.now(), self.node.deadline());
             let has_news = spinning.is_some_and(|spinning| self.spin(spinning));
             if end_at.is_some_and(|at| self.node.has_retired() || Instant::now() >= at) {
-                // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
-                let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-                runtime.block_on(self.node.close());
-                return Ok(());
+                return Ok(Ending::Retired);
             }
             woken = self.sleep(stop, has_news)?;
             if woken.to_stop {
                 let mut how = [0; 8];
                 let _ = rustix::io::read(stop, &mut how);
                 if u64::from_ne_bytes(how) >= END {
-                    return Ok(());
+                    return Ok(Ending::AtOnce);
                 }
                 self.node.retire(self.clock.now());
                 end_at = Some(Instant::now() + RETIRE_MAX);
@@ -171,6 +185,12 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
     }
 }
 
+/// How a loop has ended that was told to.
+enum Ending {
+    Retired,
+    AtOnce,
+}
+
 /// Why the loop is awake.
 struct Woken {
     by_datagrams: bool,
@@ -195,7 +215,7 @@ impl Running {
         let (ending, ended) = oneshot::channel();
         let body = move || {
             // Nobody wants to know if the future was dropped.
-            let _ = ending.send(turning.turns(&stopped));
+            let _ = ending.send(turning.run(&stopped));
         };
         let thread = std::thread::Builder::new().name("replica".into());
         let thread = thread.spawn(body).context("no thread for the replica")?;

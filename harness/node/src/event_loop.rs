@@ -45,6 +45,13 @@ pub trait Node {
 
     /// Tells peers and clients that this replica goes, and gives its resources back.
     fn close(self) -> impl Future<Output = ()>;
+
+    /// Gives its resources back after a failure, and sends nothing more.
+    fn abandon(self, _why: &anyhow::Error)
+    where
+        Self: Sized,
+    {
+    }
 }
 
 /// An opened replica and what its loop sleeps on.
@@ -101,17 +108,23 @@ impl<N: Node> EventLoop<N> {
 
     /// Runs the replica until `stop` completes, or until it fails.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
+        let ended = self.serve_and_retire(stop).await;
+        match &ended {
+            // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
+            Ok(()) => self.node.close().await,
+            Err(why) => self.node.abandon(why),
+        }
+        ended
+    }
+
+    async fn serve_and_retire(&mut self, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
         tokio::select! {
             result = self.turns(false) => return result,
             () = stop => {}
         }
         self.node.retire(self.clock.now());
-        if let Ok(result) = tokio::time::timeout(RETIRE_MAX, self.turns(true)).await {
-            result?;
-        }
-        // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
-        self.node.close().await;
-        Ok(())
+        let retired = tokio::time::timeout(RETIRE_MAX, self.turns(true)).await;
+        retired.unwrap_or(Ok(()))
     }
 
     /// Runs until the disk fails, or until the replica has retired.

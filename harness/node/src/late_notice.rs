@@ -9,7 +9,7 @@ pub struct LateNotice {
 }
 
 impl LateNotice {
-    pub fn start(after: Duration, text: &'static str) -> LateNotice {
+    pub fn start(after: Duration, text: String) -> LateNotice {
         let (_cancel, cancelled) = sync_channel(0);
         let watch = move || {
             if cancelled.recv_timeout(after) == Err(RecvTimeoutError::Timeout) {

@@ -272,7 +272,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
     async fn close(self) {
         let (wal, network, snapshots) = self.driver.into_parts();
         network.close().await;
-        let _notice = LateNotice::start(FINISH_MAX, WAITS_FOR_DISK);
+        let _notice = LateNotice::start(FINISH_MAX, WAITS_FOR_DISK.to_owned());
         drop(snapshots);
         match wal.finish(FINISH_MAX) {
             Ok(true) => {}
@@ -282,6 +282,14 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
             ),
             Err(error) => tracing::error!("{error}"),
         }
+    }
+
+    /// The disk goes last, because it may hang. Peers take the closed port as a hint, and the error is reported only afterwards.
+    fn abandon(self, why: &anyhow::Error) {
+        let (wal, network, snapshots) = self.driver.into_parts();
+        drop(network);
+        let _notice = LateNotice::start(FINISH_MAX, format!("{why:#}; {WAITS_FOR_DISK}"));
+        drop((snapshots, wal));
     }
 }
 
