@@ -19,6 +19,7 @@ pub mod linger;
 pub mod log_extent;
 pub mod newcomer;
 pub mod nonvoters;
+pub mod offers;
 pub mod persist;
 pub mod read_index;
 pub mod repair;

@@ -37,6 +37,7 @@ use crate::paxos::learner::Learner;
 use crate::paxos::lease::Leases;
 use crate::paxos::newcomer::Newcomer;
 use crate::paxos::nonvoters::NonVoters;
+use crate::paxos::offers::Offers;
 use crate::paxos::persist::Persist;
 use crate::paxos::read_index::ReadQuestions;
 use crate::paxos::repair::Repair;
@@ -76,7 +77,8 @@ pub struct Replica {
     persist: Persist,
     tenure: Tenure,
     retention: Retention,
-    /// The snapshot being downloaded, if this replica was below the trim floor of the others.
+    offers: Offers,
+    /// The snapshot being downloaded, if this replica was far behind the others.
     download: Option<Download>,
     batcher: Batcher,
     read_questions: ReadQuestions,

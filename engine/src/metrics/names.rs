@@ -264,8 +264,10 @@ crate::define_metrics! {
     SNAPSHOTS_UNREADABLE: Counter, Snapshots;
     /// Snapshots of peers that became the state of this replica.
     SNAPSHOTS_INSTALLED: Counter, Snapshots;
-    /// Times that a peer was offered a snapshot because the slots that it needed had been trimmed.
+    /// Times that a peer was offered a snapshot in place of the slots that it needed.
     SNAPSHOTS_OFFERED: Counter, Times;
+    /// Times that the log still had those slots, but the snapshot was much smaller.
+    SNAPSHOTS_PREFERRED: Counter, Times;
     /// Snapshots that this replica began to download from a peer.
     DOWNLOADS_BEGUN: Counter, Snapshots;
     /// Downloads of a snapshot that failed.

@@ -34,6 +34,21 @@ impl LogExtent {
         }
     }
 
+    /// About how much of the log begins with the slot `from`, if it ends with `last`. The slots between two marks are taken to be of
+    /// equal length.
+    pub fn bytes_from(&self, from: Slot, last: Slot, appended_bytes: u64) -> u64 {
+        let end = (last, self.found_bytes + appended_bytes);
+        let mut before = (Slot::ZERO, 0);
+        for &(slot, at) in self.marks.iter().chain([&end]) {
+            if slot >= from && slot > before.0 {
+                let slot_bytes = at.saturating_sub(before.1) / (slot.0 - before.0.0);
+                return end.1 - at + slot_bytes * (slot.0 - from.0.max(1) + 1);
+            }
+            before = (slot.max(before.0), at);
+        }
+        0
+    }
+
     /// The last known slot that is followed by at least `bytes` of log, or zero. Later calls may only ask for the same or a
     /// later one.
     pub fn last_before(&mut self, bytes: u64, appended_bytes: u64) -> Slot {
@@ -50,6 +65,17 @@ impl LogExtent {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_begins_with_a_slot_is_estimated_from_the_marks_around_it() {
+        let mut extent = LogExtent::default();
+        assert_eq!(extent.bytes_from(Slot(3), Slot(4), 100), 50);
+        extent.note(Slot(4), 100);
+        extent.note(Slot(14), 120);
+        let bytes = |from| extent.bytes_from(Slot(from), Slot(16), 1_120);
+        let found = [1, 4, 5, 14, 15, 16, 17].map(bytes);
+        assert_eq!(found, [1_120, 1_045, 1_020, 1_002, 1_000, 500, 0]);
+    }
 
     #[test]
     fn a_slot_is_known_by_what_follows_it_across_restarts() {

@@ -22,7 +22,7 @@ const PIN_TIMEOUTS: u64 = 10;
 const RETRY_SHARE: u64 = 4;
 /// The distance to the next snapshot is this many times the size of the last one, so that snapshots of small states write
 /// little compared with the log,
-const SNAPSHOT_SIZES: u64 = 8;
+pub(super) const SNAPSHOT_SIZES: u64 = 8;
 /// but it is at least this fraction of the configured distance.
 const SMALL_SHARE: u64 = 4;
 /// Snapshots that are kept for a start, because the newest one may turn out to be damaged.
@@ -130,6 +130,11 @@ impl Retention {
     /// written since the last one.
     pub fn want(&mut self, slot: Slot) {
         self.wanted = self.wanted.max(Some(slot));
+    }
+
+    /// About how much of the log the slots from `from` to the commit index take.
+    pub fn bytes_from(&self, from: Slot, commit_index: Slot, appended_bytes: u64) -> u64 {
+        self.log.bytes_from(from, commit_index, appended_bytes)
     }
 
     /// The newest complete snapshot, or one of slot zero with no bytes if there is none.

@@ -58,6 +58,7 @@ pub(super) struct Counters {
     pub(super) newcomers_refused: u64,
     /// Peers that were offered a snapshot instead of slots.
     pub(super) snapshots_offered: u64,
+    pub(super) snapshots_preferred: u64,
     pub(super) downloads_begun: u64,
     pub(super) downloads_failed: u64,
     pub(super) snapshot_parts_asked: u64,

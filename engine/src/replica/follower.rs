@@ -329,7 +329,7 @@ impl Replica {
                 from: first,
                 through: through.min(self.slots.base().previous()),
             });
-            return;
+            return self.offer_if_far_behind(now, from, first, out);
         }
         let bytes_max = self.config.limits.fetch_bytes_max;
         let values = self.slots.run(first, through, bytes_max);

@@ -16,6 +16,7 @@ use crate::paxos::fetches::Fetches;
 use crate::paxos::learner::Learner;
 use crate::paxos::lease::Leases;
 use crate::paxos::nonvoters::NonVoters;
+use crate::paxos::offers::Offers;
 use crate::paxos::persist::{Persist, stored_bytes, value_bytes};
 use crate::paxos::read_index::ReadQuestions;
 use crate::paxos::repair::Repair;
@@ -237,6 +238,7 @@ impl Replay {
             read_questions: ReadQuestions::default(),
             leases: Leases::new(now),
             retention,
+            offers: Offers::default(),
             download: None,
             round_seen: self.round_seen,
             leadership: Leadership::UNKNOWN,

@@ -8,6 +8,7 @@ use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart}
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
 use crate::paxos::download::{Download, PartVerdict, part_ns};
+use crate::paxos::offers::{Lag, OfferVerdict};
 use crate::paxos::repair::Repair;
 
 use super::{Replica, Role};
@@ -96,13 +97,41 @@ impl Replica {
             // Slots below the floor no longer exist here, so neither this peer nor any other can get them.
             self.retention.want(stands_for_floor);
         }
+        let snapshot = fetch.snapshot.unwrap_or(self.retention.newest());
+        self.offers.note_part(now, from, snapshot.slot);
         let appended = self.persist.appended_bytes();
         out.parts
             .extend(self.retention.serve(now, from, fetch, appended));
     }
 
-    /// A peer requested slots from `from` on that this replica cannot provide, because they are trimmed, or unreadable
-    /// and covered by its snapshot. It gets the beginning of the newest snapshot instead.
+    /// A peer requested slots from `from` on, which are read from the WAL. A snapshot may be the shorter way for it.
+    pub(super) fn offer_if_far_behind(
+        &mut self,
+        now: Time,
+        peer: ReplicaId,
+        from: Slot,
+        out: &mut Output,
+    ) {
+        let (through, appended) = (self.slots.commit_index(), self.persist.appended_bytes());
+        let lag = Lag {
+            peer,
+            from,
+            through,
+            bytes: self.retention.bytes_from(from, through, appended),
+        };
+        let newest = self.retention.newest();
+        match self.offers.judge(now, lag, newest, &self.config) {
+            OfferVerdict::Nothing => {}
+            OfferVerdict::AfterSnapshot => self.retention.want(through),
+            OfferVerdict::Now => {
+                self.counters.snapshots_preferred += 1;
+                self.offer_snapshot(now, peer, from, out);
+            }
+        }
+    }
+
+    /// A peer requested slots from `from` on that are trimmed, unreadable or too many. It gets the beginning of the newest
+    /// snapshot.
     pub(super) fn offer_snapshot(
         &mut self,
         now: Time,
@@ -314,6 +343,7 @@ impl Replica {
         report(metrics::SNAPSHOTS_INSTALLED, kept.snapshots_installed);
         report(metrics::PINS_EXPIRED, kept.pins_expired);
         report(metrics::SNAPSHOTS_OFFERED, own.snapshots_offered);
+        report(metrics::SNAPSHOTS_PREFERRED, own.snapshots_preferred);
         report(metrics::DOWNLOADS_BEGUN, own.downloads_begun);
         report(metrics::DOWNLOADS_FAILED, own.downloads_failed);
         report(metrics::SNAPSHOT_PARTS_ASKED, own.snapshot_parts_asked);

@@ -31,6 +31,7 @@ mod linger;
 mod listed_snapshot;
 mod lone;
 mod newcomer;
+mod offers;
 mod one;
 mod persist;
 mod queries;

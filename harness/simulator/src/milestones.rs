@@ -108,6 +108,7 @@ milestones! {
     ReadDropped "read-dropped" (READS_DROPPED): "a peer's question for slots was dropped, for too many were being read",
     ReadDamaged "read-damaged" (WAL_READS_DAMAGED): "slots that a peer or the replica itself wanted could not be read back",
     SnapshotOffered "snapshot-offered" (SNAPSHOTS_OFFERED): "a peer was given a snapshot in place of slots",
+    SnapshotPreferred "snapshot-preferred" (SNAPSHOTS_PREFERRED): "a peer was offered a snapshot that was much smaller than the slots that it lacked",
     DownloadBegun "download-begun" (DOWNLOADS_BEGUN): "a replica began to fetch a snapshot",
     DownloadFailed "download-failed" (DOWNLOADS_FAILED): "a replica gave up fetching a snapshot",
     PartPostponed "part-postponed" (SNAPSHOT_PARTS_POSTPONED): "a part of a snapshot was not read yet, for too many were being read",

@@ -232,6 +232,37 @@ fn a_quorum_that_is_back_after_long_is_served_within_two_election_timeouts() {
     });
 }
 
+/// How many slots a replica lacks two seconds after it has returned to a load that is faster than its fetches.
+fn lag_under_load(seed: u64, snapshot_distance_bytes: u64) -> Result<u64, Violation> {
+    let mut plan = Plan::calm(3, seed);
+    plan.links.delay_min_ns = 10 * MS;
+    plan.limits.fetches_max = 1;
+    plan.limits.fetch_bytes_max = 2 << 10;
+    plan.limits.cache_bytes_max = 64 << 10;
+    plan.limits.snapshot_step_bytes = 64 << 10;
+    plan.limits.snapshot_distance_bytes = snapshot_distance_bytes;
+    plan.limits.log_kept_bytes = 1 << 40;
+    let mut world = flood(World::new(plan));
+    let leader = leader(&mut world)?;
+    let away = followers(&world, leader)[0];
+    world.crash(away);
+    world.run_ms(2_000)?;
+    world.start(away);
+    world.run_ms(2_000)?;
+    let applied = |replica| world.counter(replica, metrics::APPLIED);
+    Ok(applied(leader) - applied(away))
+}
+
+#[test]
+fn a_snapshot_brings_back_a_replica_that_fetches_more_slowly_than_the_load_grows() {
+    with_seeds(2, |seed| {
+        let with = lag_under_load(seed, 2 << 20)?;
+        let without = lag_under_load(seed, 1 << 40)?;
+        assert!(20 * with < without, "seed {seed}: {with} and {without}");
+        Ok(())
+    });
+}
+
 /// How long a replica takes that has to catch up over a long path, in milliseconds, and whether the leader was spared.
 fn catch_up_ms(seed: u64, fetches_max: usize) -> Result<u64, Violation> {
     let mut plan = Plan::calm(3, seed);
