@@ -326,7 +326,7 @@ impl Replica {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(now, from, heartbeat, out),
             Message::Known(known) => self.on_known(from, known),
             Message::Fetch(fetch) => self.on_fetch(now, from, fetch, out),
-            Message::Chosen(chosen) => self.on_chosen(now, chosen, out),
+            Message::Chosen(chosen) => self.on_chosen(now, from, chosen, out),
             Message::FetchSnapshot(fetch) => self.on_fetch_snapshot(now, from, &fetch, out),
             Message::SnapshotPart(part) => self.on_snapshot_part(now, from, part, out),
             Message::StateHash(hash) => out.hashes.push((from, hash)),

@@ -1,4 +1,4 @@
-//! The download of a snapshot by a replica below the trim floor. It requests a few parts ahead, so that the receiver
+//! The download of a snapshot by a replica that is far behind. It requests a few parts ahead, so that the receiver
 //! limits what is under way, and a lost part or broken connection costs only those parts.
 
 use crate::config::{Config, Limits, SNAPSHOT_PARTS_AHEAD};
@@ -24,6 +24,8 @@ pub struct Download {
     paused: bool,
     /// Whether the source has answered with another snapshot since the last part arrived.
     has_other: bool,
+    /// Present if a log has the slots as well: how long a silent source is waited for then.
+    pub optional_patience_ns: Option<u64>,
 }
 
 /// What to do with a part that has arrived.
@@ -48,6 +50,7 @@ impl Download {
             progress_at: now,
             paused: false,
             has_other: false,
+            optional_patience_ns: None,
         }
     }
 
@@ -69,6 +72,13 @@ impl Download {
     /// How long the source has been silent while a part was expected.
     pub fn silent_ns(&self, now: Time) -> u64 {
         now.since(self.progress_at)
+    }
+
+    /// A peer has sent slots that were requested earlier. Parts from the same peer wait behind those.
+    pub fn note_slots(&mut self, now: Time, from: ReplicaId) {
+        if from == self.source {
+            self.progress_at = now;
+        }
     }
 
     /// Whether the source seems to have lost the snapshot, and has another one that is no newer.
@@ -130,9 +140,11 @@ impl Download {
 
     /// After how long a request is repeated. Once all parts have arrived, it brings none, and only keeps the source from trimming.
     pub fn retry_ns(&self, config: &Config) -> u64 {
-        match self.is_complete() {
-            true => config.timers.retransmit_ns,
-            false => config.timers.retransmit_ns + part_ns(&config.limits),
+        match (self.is_complete(), self.optional_patience_ns) {
+            (true, _) => config.timers.retransmit_ns,
+            // It is given up then.
+            (false, Some(patience_ns)) => patience_ns,
+            (false, None) => config.timers.retransmit_ns + part_ns(&config.limits),
         }
     }
 

@@ -123,13 +123,19 @@ impl Fetches {
     /// Until when an answer is waited for that is requested now. Answers are long, and on a narrow link a copy delays all that follow.
     /// So each has twice as long as the last ones have needed, but no longer than the slowest link would.
     pub fn wait(&mut self, now: Time, config: &Config) -> Time {
-        let since = *self.silent_since.get_or_insert(now);
+        self.silent_since.get_or_insert(now);
+        now.plus(self.patience_ns(now, config))
+    }
+
+    /// How long that is.
+    pub fn patience_ns(&mut self, now: Time, config: &Config) -> u64 {
+        let since = self.silent_since.unwrap_or(now);
         let least_ns = config.timers.retransmit_ns;
         let most_ns = least_ns + slow_transfer_ns(config.limits.fetch_bytes_max);
         let most_ns = most_ns.min(PATIENCE_TIMES_MAX * least_ns);
         self.silence_ns = self.silence_ns.min(most_ns);
         let patience_ns = 2 * self.silence_ns.max(now.since(since));
-        now.plus(patience_ns.clamp(least_ns, most_ns))
+        patience_ns.clamp(least_ns, most_ns)
     }
 
     /// An answer has come, wanted or not. The others have waited behind it, so their time begins now.

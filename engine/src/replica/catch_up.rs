@@ -8,9 +8,18 @@ use crate::paxos::fetches::FetchRange;
 use super::{Replica, Role};
 
 impl Replica {
-    pub(super) fn on_chosen(&mut self, now: Time, chosen: Chosen, out: &mut Output) {
+    pub(super) fn on_chosen(
+        &mut self,
+        now: Time,
+        from: ReplicaId,
+        chosen: Chosen,
+        out: &mut Output,
+    ) {
         if self.leads() {
             return;
+        }
+        if let Some(download) = &mut self.download {
+            download.note_slots(now, from);
         }
         let before = self.slots.commit_index();
         let bytes_max = self.config.limits.fetch_bytes_max;
@@ -142,7 +151,7 @@ impl Replica {
 
     /// Requests to this peer, or its answers, may be lost.
     pub(super) fn fetch_again(&mut self, now: Time, peer: ReplicaId, out: &mut Output) {
-        if self.fetches.expire(now, peer) {
+        if self.fetches.expire(now, peer) || self.download.is_some() {
             self.fetch_at_once(now, out);
         }
     }

@@ -8,7 +8,7 @@ use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart}
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
 use crate::paxos::download::{Download, PartVerdict, part_ns};
-use crate::paxos::offers::{Lag, OfferVerdict};
+use crate::paxos::offers::{Lag, OfferAnswer, OfferVerdict};
 use crate::paxos::repair::Repair;
 
 use super::{Replica, Role};
@@ -184,6 +184,16 @@ impl Replica {
         if download.slot().unwrap_or(self.learner.known()) <= commit_index {
             return self.end_download(out);
         }
+        if let Some(patience_ns) = download.optional_patience_ns
+            && !download.is_complete()
+            && (download.silent_ns(now) >= patience_ns || self.election.is_gone(download.source()))
+        {
+            self.offers.note_given_up(now, commit_index);
+            self.counters.downloads_failed += 1;
+            self.fetches.pause(download.source(), now);
+            self.end_download(out);
+            return self.catch_up(now, 0, out);
+        }
         // Another source begins again, so one that is alive gets as long as all parts under way may take.
         let mut patience_ns = self.config.timers.election_timeout_ns;
         if self
@@ -256,9 +266,7 @@ impl Replica {
         let leads = self.leads();
         let offered = self.download.is_none() && part.offset == 0;
         if offered && self.may_install(part.snapshot.slot) {
-            self.counters.downloads_begun += 1;
-            let part_bytes = self.config.limits.snapshot_part_bytes;
-            self.download = Some(Download::new(now, from, part_bytes));
+            self.take_offer(now, from);
         }
         let Some(download) = &mut self.download else {
             return;
@@ -277,6 +285,20 @@ impl Replica {
         }
     }
 
+    fn take_offer(&mut self, now: Time, from: ReplicaId) {
+        let (config, held) = (&self.config, self.slots.commit_index());
+        let log = self.election.best_source(now, config, held, held, None);
+        let answer = log.map_or(OfferAnswer::Need, |_| self.offers.answer(now, held, config));
+        let mut download = Download::new(now, from, config.limits.snapshot_part_bytes);
+        download.optional_patience_ns = match answer {
+            OfferAnswer::Try => Some(self.fetches.patience_ns(now, config)),
+            OfferAnswer::Need => None,
+            OfferAnswer::Decline => return,
+        };
+        self.counters.downloads_begun += 1;
+        self.download = Some(download);
+    }
+
     fn take_part(&mut self, now: Time, part: SnapshotPart, out: &mut Output) {
         let commit_index = self.slots.commit_index();
         self.learner.progressed(now, commit_index);
@@ -288,11 +310,15 @@ impl Replica {
         self.continue_download(now, out);
     }
 
-    /// The next attempt follows after a pause.
+    /// The next attempt follows after a pause, unless a log has the slots.
     pub(super) fn on_download_failed(&mut self, now: Time, out: &mut Output) {
         if let Some(download) = self.download.take() {
             self.counters.downloads_failed += 1;
-            let pause_ns = self.config.timers.election_timeout_ns;
+            let mut pause_ns = self.config.timers.election_timeout_ns;
+            if download.optional_patience_ns.is_some() {
+                self.offers.note_given_up(now, self.slots.commit_index());
+                pause_ns = 0;
+            }
             self.fetches.pause(download.source(), now.plus(pause_ns));
             out.snapshot_due = self.snapshot_due();
         }

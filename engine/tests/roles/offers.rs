@@ -1,12 +1,15 @@
-//! When a peer that lags is offered a snapshot, although the log still has its slots.
+//! When a peer that lags is offered a snapshot, although the log still has its slots, and what it does with that.
 
-use synod_engine::ids::Slot;
-use synod_engine::message::{FetchSnapshot, Message, SnapshotInfo, Value};
+use synod_engine::ids::{ReplicaId, ReplicaSet, Slot};
+use synod_engine::message::{
+    FetchSnapshot, HeartbeatRole, Message, SnapshotInfo, SnapshotPart, Value,
+};
 use synod_engine::metrics;
+use synod_engine::output::Outgoing;
 use synod_engine::replica::Input;
 
 use super::ballot;
-use super::one::{One, accept, config, fetch, leading};
+use super::one::{MS, One, accept, chosen, config, fetch, heartbeat, leading, set};
 
 /// What a slot takes in the log, roughly.
 const SLOT_BYTES: u64 = 10_000;
@@ -129,4 +132,97 @@ fn what_was_planned_for_an_earlier_lag_does_not_count() {
     choose_through(&mut one, 130);
     assert!(!is_offered_one(&mut one, 101));
     assert!(one.snapshot_due());
+}
+
+/// A replica that lacks a thousand slots, which both peers have in their logs. It has asked replica 3 for the first ones.
+fn lagging() -> One {
+    let mut one = One::new(config(3));
+    while one.count(metrics::FETCHES_SENT) == 0 {
+        wait(&mut one, 50);
+    }
+    one
+}
+
+/// Time passes in which both peers are heard. Returns those that are asked for slots.
+fn wait(one: &mut One, ms: u64) -> Vec<ReplicaSet> {
+    let until = one.now / MS + ms;
+    let mut sent = Vec::new();
+    while one.now / MS < until {
+        one.at(one.now / MS + 10);
+        sent.extend(one.receive(2, leading(ballot(1, 2), 1_000)));
+        sent.extend(one.receive(3, heartbeat(ballot(1, 2), HeartbeatRole::Follower, 1_000)));
+        sent.extend(one.tick());
+    }
+    asked_for_slots(sent)
+}
+
+fn asked_for_slots(sent: Vec<Outgoing>) -> Vec<ReplicaSet> {
+    let is_fetch = |each: &Outgoing| matches!(each.message, Message::Fetch(_));
+    sent.into_iter().filter(is_fetch).map(|it| it.to).collect()
+}
+
+/// The first of several parts. Returns whether the rest is downloaded.
+fn takes_offer(one: &mut One, from: u8) -> bool {
+    let part_bytes = one.config.limits.snapshot_part_bytes as usize;
+    let part = SnapshotPart {
+        snapshot: SnapshotInfo {
+            slot: Slot(1_000),
+            bytes: 9 * part_bytes as u64,
+            checksum: 0,
+        },
+        offset: 0,
+        bytes: vec![0; part_bytes].into(),
+    };
+    one.receive(from, Message::SnapshotPart(part));
+    one.replica.fetches_snapshot()
+}
+
+#[test]
+fn an_optional_download_ends_with_its_source() {
+    let mut one = lagging();
+    assert!(takes_offer(&mut one, 3));
+    let sent = one.step(Input::PeerGone(ReplicaId(3)));
+    assert_eq!(asked_for_slots(sent), [set(&[2])]);
+}
+
+#[test]
+fn a_source_whose_disk_hangs_is_waited_for_no_longer_than_with_a_fetch() {
+    let mut one = lagging();
+    assert!(takes_offer(&mut one, 3));
+    assert_eq!(wait(&mut one, 190), []);
+    assert_eq!(wait(&mut one, 10), [set(&[2])]);
+}
+
+#[test]
+fn parts_may_wait_behind_slots_that_were_asked_for_before() {
+    let mut one = lagging();
+    assert!(takes_offer(&mut one, 3));
+    for slot in 1..10 {
+        assert_eq!(wait(&mut one, 150), []);
+        one.receive(3, chosen(slot, &["v"]));
+    }
+    assert!(one.replica.fetches_snapshot());
+    assert_eq!(one.count(metrics::SNAPSHOT_PARTS_ASKED), 4);
+}
+
+#[test]
+fn after_a_failure_the_offers_of_all_peers_are_declined_for_a_while() {
+    let mut one = lagging();
+    assert!(takes_offer(&mut one, 3));
+    one.step(Input::DownloadFailed);
+    assert_eq!(wait(&mut one, 200), [set(&[2])]);
+    one.receive(2, chosen(1, &["v"]));
+    assert!(!takes_offer(&mut one, 2));
+    wait(&mut one, 2_800);
+    assert!(takes_offer(&mut one, 2));
+}
+
+/// The logs may be unreadable there, and the snapshot the only way.
+#[test]
+fn a_replica_that_gets_no_slots_either_has_patience_with_the_next_offer() {
+    let mut one = lagging();
+    assert!(takes_offer(&mut one, 3));
+    wait(&mut one, 200);
+    assert!(takes_offer(&mut one, 2));
+    assert_eq!(wait(&mut one, 1_000), []);
 }

@@ -105,8 +105,8 @@ fn every_client_gets_its_turn_whatever_the_size_of_its_requests() {
     });
 }
 
-/// Some megabytes are written while a follower is down. Returns that one, which has just started again.
-fn left_behind(plan: Plan) -> Result<(World, ReplicaId), Violation> {
+/// Some megabytes are written to so many keys while a follower is down. Returns that one, which has just started again.
+fn left_behind(plan: Plan, keys: u64) -> Result<(World, ReplicaId), Violation> {
     let mut world = World::new(plan);
     let first = leader(&mut world)?;
     let away = followers(&world, first)[0];
@@ -115,7 +115,7 @@ fn left_behind(plan: Plan) -> Result<(World, ReplicaId), Violation> {
         window: 4,
         run: 1,
         value_bytes: 50_000,
-        keys: 1_000,
+        keys,
         ..EAGER
     });
     world.clients[0].left = 1_000;
@@ -138,7 +138,7 @@ fn a_snapshot_arrives_although_each_part_takes_long() {
             plan.limits.snapshot_bytes_per_s = source;
             plan.limits.snapshot_distance_bytes = 2 << 20;
             plan.limits.log_kept_bytes = 0;
-            let (mut world, away) = left_behind(plan)?;
+            let (mut world, away) = left_behind(plan, 1_000)?;
             let is_installed =
                 |world: &World| world.counter(away, metrics::SNAPSHOTS_INSTALLED) > 0;
             world.run_until(60_000, "a snapshot", is_installed)?;
@@ -151,6 +151,26 @@ fn a_snapshot_arrives_although_each_part_takes_long() {
 }
 
 #[test]
+fn an_optional_snapshot_arrives_behind_the_slots_that_were_asked_for() {
+    with_seeds(2, |seed| {
+        let mut plan = narrow(seed);
+        plan.segment_bytes = 2 << 20;
+        plan.limits.cache_bytes_max = 1 << 20;
+        plan.limits.fetch_bytes_max = 512 << 10;
+        plan.limits.snapshot_distance_bytes = 16 << 20;
+        let (mut world, away) = left_behind(plan, 60)?;
+        world.run_until(120_000, "agreement", all_equal)?;
+        let count = |metric| world.counter(away, metric);
+        assert_eq!(count(metrics::DOWNLOADS_BEGUN), 1, "seed {seed}");
+        assert_eq!(count(metrics::SNAPSHOTS_INSTALLED), 1, "seed {seed}");
+        assert_eq!(count(metrics::SNAPSHOT_PARTS_UNWANTED), 0, "seed {seed}");
+        assert!(count(metrics::SNAPSHOT_PARTS_ASKED) > 1, "seed {seed}");
+        assert_eq!(total(&world, metrics::SNAPSHOTS_PREFERRED), 1);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_follower_catches_up_at_nearly_the_rate_of_its_link() {
     for bytes_per_s in [BYTES_PER_S, 5 * BYTES_PER_S] {
         with_seeds(1, |seed| {
@@ -158,7 +178,7 @@ fn a_follower_catches_up_at_nearly_the_rate_of_its_link() {
             plan.links.bytes_per_s = Some(bytes_per_s);
             // The simulator allows less work in a turn than four answers of the usual size are.
             plan.limits.fetch_bytes_max = 512 << 10;
-            let (mut world, away) = left_behind(plan)?;
+            let (mut world, away) = left_behind(plan, 1_000)?;
             let since = world.now;
             world.run_until(120_000, "agreement", all_equal)?;
             let bytes = world.counter(away, WAL_BYTES);

@@ -21,7 +21,7 @@
 //! - *taken from the snapshot* is: that the commands up to the number in its session table were executed, each once
 //!   ([`Verdict::vouched`] counts them). A client's commands above that number must be in the replay. So a command that
 //!   was lost before the snapshot and still counted by the session table of every replica would go unnoticed; a run
-//!   shorter than the trim distance, and the simulator at any length, would show it.
+//!   in which one log remains whole, and the simulator at any length, would show it.
 //! - *not checked* are the values in a snapshot, but for the hash and for what later replies depend on.
 //!
 //! Absent: the engine. Nothing of it is used but its formats, so that a mistake there is not repeated here. Begin with
