@@ -2,7 +2,6 @@
 //! root; where that or a loop device is missing, a line says so and nothing is tested.
 
 use std::io::Write;
-use std::net::UdpSocket;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::Arc;
@@ -229,7 +228,7 @@ fn a_replica_that_is_stopped_says_that_it_waits_for_its_disk() {
 
 #[test]
 #[ignore = "needs root and loop devices; see CONTRIBUTING.md"]
-fn a_replica_that_fails_says_why_and_closes_its_port_before_it_waits_for_its_disk() {
+fn a_replica_that_fails_says_why_and_closes_its_links_before_it_waits_for_its_disk() {
     let _turn = one_at_a_time();
     let directory = directory();
     let disk = Disk::make(directory.path()).expect("a disk that can freeze");
@@ -243,12 +242,13 @@ fn a_replica_that_fails_says_why_and_closes_its_port_before_it_waits_for_its_dis
     disk.freeze("--freeze").expect("it froze");
     let removal = files.admin(&["remove", &id]);
     let said = log_with_notice(&files, FROZEN);
-    let port = files.ports[usize::from(FROZEN) - 1];
-    let is_free = UdpSocket::bind(("127.0.0.1", port)).is_ok();
+    let peer_said = std::fs::read_to_string(files.log(1)).expect("its log");
     disk.freeze("--unfreeze").expect("it thawed");
     assert_eq!(removal.code, Some(0), "{}", removal.stderr);
     assert!(said.contains("was removed from the cluster"), "{said}");
-    assert!(said.contains("waits for its disk") && is_free, "{said}");
+    assert!(said.contains("waits for its disk"), "{said}");
+    let closed = format!("the link to replica {FROZEN} broke: closed");
+    assert!(peer_said.contains(&closed), "{peer_said}");
     let removed = replicas.pop().flatten().expect("it was started");
     assert_eq!(removed.ended(), Some(2));
 }

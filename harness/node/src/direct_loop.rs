@@ -85,19 +85,15 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
 
     /// The life of the thread.
     fn run(mut self, stop: &OwnedFd) -> anyhow::Result<()> {
-        match self.turns(stop) {
-            Ok(Ending::Retired) => {
-                // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
-                let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-                runtime.block_on(self.node.close());
-                Ok(())
-            }
-            Ok(Ending::AtOnce) => Ok(()),
-            Err(why) => {
-                self.node.abandon(&why);
-                Err(why)
-            }
+        let ended = self.turns(stop);
+        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+        match &ended {
+            // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
+            Ok(Ending::Retired) => runtime.block_on(self.node.close()),
+            Ok(Ending::AtOnce) => {}
+            Err(why) => runtime.block_on(self.node.abandon(why)),
         }
+        ended.map(drop)
     }
 
     /// Runs until the replica has retired after something is written to `stop`, or until it fails.

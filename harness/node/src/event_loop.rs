@@ -46,11 +46,12 @@ pub trait Node {
     /// Tells peers and clients that this replica goes, and gives its resources back.
     fn close(self) -> impl Future<Output = ()>;
 
-    /// Gives its resources back after a failure, and sends nothing more.
-    fn abandon(self, _why: &anyhow::Error)
+    /// The same after a failure, without anything more for the disk.
+    fn abandon(self, _why: &anyhow::Error) -> impl Future<Output = ()>
     where
         Self: Sized,
     {
+        async {}
     }
 }
 
@@ -112,7 +113,7 @@ impl<N: Node> EventLoop<N> {
         match &ended {
             // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
             Ok(()) => self.node.close().await,
-            Err(why) => self.node.abandon(why),
+            Err(why) => self.node.abandon(why).await,
         }
         ended
     }

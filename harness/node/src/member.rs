@@ -284,10 +284,10 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         }
     }
 
-    /// The disk goes last, because it may hang. Peers take the closed port as a hint, and the error is reported only afterwards.
-    fn abandon(self, why: &anyhow::Error) {
+    /// The disk goes last, because it may hang. The error is only reported after that, so the notice has it too.
+    async fn abandon(self, why: &anyhow::Error) {
         let (wal, network, snapshots) = self.driver.into_parts();
-        drop(network);
+        network.close().await;
         let _notice = LateNotice::start(FINISH_MAX, format!("{why:#}; {WAITS_FOR_DISK}"));
         drop((snapshots, wal));
     }
