@@ -334,7 +334,7 @@ fn keyed(collection: &Collection) -> anyhow::Result<Vec<(String, &LoadedCell)>> 
         }
         if let Some((_, other)) = keyed.iter().find(|(other, _)| *other == key) {
             return Err(usage(format!(
-                "{}: {key} is there twice ({} and {}): keep runs with other builds, settings, faults or lengths in folders of their own",
+                "{}: {key} is there twice ({} and {}): keep runs with other machines, builds, settings, faults or lengths in folders of their own",
                 collection.directory.display(),
                 other.cell.version,
                 cell.version

@@ -13,6 +13,7 @@ pub fn equality(baseline: &RunResult, run: &RunResult) -> Vec<Equality> {
         false => run.equality.clone(),
     };
     let is_external = !run.equality.is_empty();
+    rows.extend(machine(baseline, run));
     rows.extend(driver(run));
     rows.extend(quorum(run));
     rows.extend(requests(run, is_external));
@@ -50,6 +51,13 @@ fn differs(what: &str, value: &str) -> Option<Equality> {
         value: value.into(),
         equal: false,
     })
+}
+
+/// A folder of runs may have been filled on several machines, or with several disks.
+fn machine(baseline: &RunResult, run: &RunResult) -> Option<Equality> {
+    let (ours, theirs) = (run.machine.conditions(), baseline.machine.conditions());
+    let value = format!("{ours}; with {}, {theirs}", baseline.system);
+    differs("machine", &value).filter(|_| ours != theirs)
 }
 
 /// Who sends and receives datagrams. Before Synod did it itself, it was the same for all.

@@ -72,7 +72,7 @@ fn key(run: &RunResult) -> impl PartialEq + use<> {
             run.state_machine.clone(),
             run.surroundings(),
         ),
-        run.commit.clone(),
+        (run.commit.clone(), run.machine.conditions()),
         (
             run.settings.clone(),
             run.backend.clone(),
@@ -281,9 +281,11 @@ fn counterpart(cells: &[LoadedCell], index: usize, baseline: &Word<System>) -> O
     };
     let found = (0..cells.len()).filter(alike);
     let seconds = |loaded: &LoadedCell| loaded.runs.first().map(|run| run.result.seconds);
+    let machine = |loaded: &LoadedCell| Some(loaded.runs.first()?.result.machine.conditions());
     found.max_by_key(|other| {
         let (a, b) = (&this.cell, &cells[*other].cell);
         (
+            machine(this) == machine(&cells[*other]),
             (
                 a.durability == b.durability,
                 a.state_machine == b.state_machine,

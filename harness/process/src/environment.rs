@@ -111,6 +111,11 @@ impl Environment {
         self.summary() == other.summary()
     }
 
+    /// Machine, disk and profile of the build. Runs that differ in these are no repeats of each other.
+    pub fn conditions(&self) -> String {
+        format!("{}, {} build", self.summary(), self.build_profile)
+    }
+
     /// Reasons why figures of this machine or build would mislead.
     pub fn caveats(&self) -> Vec<String> {
         let mut caveats = Vec::new();
@@ -164,6 +169,8 @@ impl Environment {
 
 impl Disk {
     pub fn of(directory: &Path) -> Disk {
+        // The ancestors of a relative path end before the working directory.
+        let directory = std::path::absolute(directory).unwrap_or_default();
         let existing = directory
             .ancestors()
             .find_map(|path| path.canonicalize().ok());

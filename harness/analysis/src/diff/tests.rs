@@ -269,11 +269,37 @@ fn collection_of(runs: &[(f64, serde_json::Value)]) -> Collection {
     Collection::of_runs("runs".as_ref(), Source::Runs, runs, Vec::new())
 }
 
+/// The usual machine, with another value at this place.
+fn machine_with(pointer: &str, value: &str) -> serde_json::Value {
+    let usual = folder(1.0, [1.0; 3], 1.0, 1.0).result.machine;
+    let mut machine = serde_json::to_value(usual).unwrap();
+    *machine.pointer_mut(pointer).unwrap() = json!(value);
+    machine
+}
+
+#[test]
+fn a_ratio_across_machines_says_so_and_is_the_last_choice() {
+    let in_memory = json!({"machine": machine_with("/data/filesystem", "tmpfs")});
+    let mut runs = vec![(50.0, json!({"system": "raft-rs"})), (900.0, in_memory)];
+    let compared = |runs: &[_]| {
+        let cell = collection_of(runs).cells.pop().unwrap().cell;
+        let machine = cell.equality.iter().find(|row| row.what == "machine");
+        let ratio = cell.ratio.unwrap().throughput.ratio.round();
+        (ratio, machine.map(|row| row.equal))
+    };
+    assert_eq!(compared(&runs), (18.0, Some(false)));
+    runs.insert(0, (100.0, json!({})));
+    assert_eq!(compared(&runs), (2.0, None));
+}
+
 #[test]
 fn runs_with_other_settings_are_no_repeats() {
     for change in [
         json!({"settings": "linger_us = 9"}),
         json!({"backend": "blocking"}),
+        json!({"machine": machine_with("/cpu", "another")}),
+        json!({"machine": machine_with("/data/filesystem", "tmpfs")}),
+        json!({"machine": machine_with("/build_profile", "debug")}),
     ] {
         let runs = [(1.0, json!({})), (2.0, json!({})), (3.0, change)];
         assert_eq!(collection_of(&runs).cells.len(), 2);

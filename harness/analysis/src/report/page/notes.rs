@@ -49,6 +49,7 @@ pub fn not_durable(view: &View<'_>) -> Markup {
 pub fn warnings(view: &View<'_>) -> Markup {
     let comparison = &view.collection.comparison;
     let mut lines = comparison.machine.caveats();
+    lines.extend(other_machines(view));
     lines.extend(new_log_files(view));
     if comparison.commit.ends_with("+dirty") {
         lines.push(
@@ -65,6 +66,19 @@ pub fn warnings(view: &View<'_>) -> Markup {
         return Markup::default();
     }
     aside("warning", "Read this first", &lines)
+}
+
+/// The page describes only the machine of the newest run.
+fn other_machines(view: &View<'_>) -> Vec<String> {
+    let described = view.collection.comparison.machine.conditions();
+    let other = |entry: &Entry<'_>| {
+        let run = entry.loaded.runs.first()?;
+        let (place, name, own) = (place(entry), run.name(), run.result.machine.conditions());
+        (own != described).then(|| {
+            format!("the row of {name} ({place}) has another machine, disk or build than this page describes: {own}")
+        })
+    };
+    view.entries.iter().filter_map(other).collect()
 }
 
 /// All flags of a single row; those of several rows stand in the table.
