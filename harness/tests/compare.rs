@@ -106,18 +106,18 @@ fn a_sweep_goes_on_where_it_was_interrupted() {
         second.stderr
     );
 
-    // What has failed stays failed, and what another build has measured is not continued.
+    // What has failed stays failed, and what another build or machine has measured is not continued.
     let whole = std::fs::read_to_string(result(cut)).expect("written");
-    let sweep_with = |old, new| {
+    let sweep_with = |old: &str, new: &str| {
         write(&result(cut), &whole.replace(old, new));
         sweep()
     };
     let lost = sweep_with("\"problems\": []", "\"problems\": [\"5 were lost\"]");
     assert_eq!(lost.code, Some(1), "{}", lost.stderr);
-    refused(
-        &sweep_with("\"commit\": \"", "\"commit\": \"0"),
-        &["another --name"],
-    );
+    for key in ["commit", "build_profile", "filesystem", "cpu"] {
+        let (old, new) = (format!("\"{key}\": \""), format!("\"{key}\": \"0"));
+        refused(&sweep_with(&old, &new), &["another --name"]);
+    }
     std::fs::remove_file(result(cut)).expect("it was there");
     let failure = write(&runs.join(cut).join("failure.txt"), "a replica panicked");
     assert!(sweep().stderr.contains("a replica panicked") && !result(cut).exists());

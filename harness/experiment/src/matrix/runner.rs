@@ -8,7 +8,7 @@ use std::time::Instant;
 use anyhow::Context;
 use synod_analysis::collection::{Collection, Source};
 use synod_analysis::{outlook, report};
-use synod_process::environment::Build;
+use synod_process::environment::Environment;
 use synod_process::failure::{NotInstalled, usage};
 use synod_process::interrupt;
 use synod_process::log::note;
@@ -106,6 +106,7 @@ impl MatrixRunner<'_> {
             .into_iter()
             .filter(|turn| subjects.contains_key(&(turn.point.system, turn.point.transport)))
             .collect();
+        self.expect_same_conditions(&turns)?;
         let mut runs = Vec::new();
         let mut problems = Vec::new();
         let mut pace = Pace::new(turns.len());
@@ -165,12 +166,40 @@ impl MatrixRunner<'_> {
         self.directory.parent().unwrap_or(&self.directory)
     }
 
+    /// Where the replicas write, if they are on this machine.
+    fn data_directory(&self) -> &Path {
+        self.data.as_deref().unwrap_or(&self.directory)
+    }
+
     /// What so many runs can show, said before the time is spent.
     fn outlook(&self) -> Option<String> {
-        let data = self.data.as_deref().unwrap_or(&self.directory);
-        let machine = calibrated_machine(data, self.results());
+        let machine = calibrated_machine(self.data_directory(), self.results());
         let outlook = outlook::of_runs(&machine, self.matrix.repeat);
         self.inventory.is_none().then_some(outlook)
+    }
+
+    /// Otherwise the figures of an earlier build, machine or disk would pass for those of this one.
+    fn expect_same_conditions(&self, turns: &[Turn]) -> anyhow::Result<()> {
+        let here = Environment::look(self.data_directory());
+        let describe = |machine: &Environment, commit: &str| match self.inventory {
+            // The figures are of the hosts, and a sweep on other ones has been refused by their inventory.
+            Some(_) => commit.to_owned(),
+            None => format!("{} of {commit}", machine.conditions()),
+        };
+        let ours = describe(&here, &here.commit);
+        for turn in turns {
+            let Some((Some(run), _)) = self.earlier(&turn.point.folder(turn.repeat))? else {
+                continue;
+            };
+            let theirs = describe(&run.result.machine, &run.result.commit);
+            if theirs != ours {
+                return Err(usage(format!(
+                    "{}: was measured with {theirs}, and this is {ours}: choose another --name, or remove the earlier runs",
+                    run.path.display()
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The result and the problems of a run that an earlier command has done. One that failed is not repeated: to try until it passes
@@ -183,7 +212,6 @@ impl MatrixRunner<'_> {
         let Some(run) = self.kept(name)? else {
             return Ok(None);
         };
-        expect_own_build(&run)?;
         let problems = run.result.problems.clone();
         Ok(Some((Some(run), problems)))
     }
@@ -265,18 +293,6 @@ impl MatrixRunner<'_> {
         file::write(&self.directory.join(names::COMPARISON), &comparison)?;
         report::write_beside(&self.directory)?;
         Ok(comparison)
-    }
-}
-
-/// Otherwise the figures of an earlier build would pass for those of this one.
-fn expect_own_build(run: &RunFolder) -> anyhow::Result<()> {
-    let (theirs, ours) = (&run.result.commit, Build::current().commit);
-    match theirs == ours {
-        true => Ok(()),
-        false => Err(usage(format!(
-            "{}: was measured by {theirs}, and this is {ours}: choose another --name, or remove the earlier runs",
-            run.path.display()
-        ))),
     }
 }
 
