@@ -119,12 +119,6 @@ impl Tuning {
     fn is_default(&self) -> bool {
         *self == Tuning::default()
     }
-
-    /// What follows the settings of a system in a result, so that runs which differ in this are no repeats of each other.
-    pub(crate) fn suffix(&self) -> String {
-        let lines = toml::to_string(self).expect("it consists of numbers and words");
-        lines.lines().map(|line| format!(", {line}")).collect()
-    }
 }
 
 /// A fault, and the words that asked for it.

@@ -158,6 +158,18 @@ impl Plan {
         self.loses_power() && !self.faults.iter().any(Fault::freezes_disks)
     }
 
+    /// The settings of the system and what this run changes, so that runs which differ in that are no repeats of each other.
+    pub fn settings(&self) -> String {
+        let tuning = toml::to_string(&self.tuning).expect("it consists of numbers and words");
+        let mut all = vec![self.subject.settings.clone()];
+        all.extend(tuning.lines().map(str::to_owned));
+        let distance = self.snapshot_distance_bytes;
+        all.extend(distance.map(|bytes| format!("snapshot_distance_bytes = {bytes}")));
+        let skipped = self.skip_syncs.as_ref();
+        all.extend(skipped.map(|skipped| format!("skip_syncs = \"{skipped}\"")));
+        all.join(", ")
+    }
+
     /// As results name what is between the processes.
     pub fn network_label(&self) -> String {
         match (&self.network, &self.inventory) {
@@ -198,4 +210,21 @@ fn mtu_max(experiment: &Experiment, network: Option<&Network>) -> Option<u16> {
     experiment
         .mtu_max
         .or_else(|| (!elsewhere).then(|| mtu_of_paths([loopback])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_settings_name_what_a_run_changes() {
+        let mut plan = Plan::find(&Experiment::default(), &Progress::new()).expect("it can be run");
+        let usual = plan.subject.settings.clone();
+        assert_eq!(plan.settings(), usual);
+        plan.tuning.linger_us = Some(9);
+        plan.snapshot_distance_bytes = Some(1 << 20);
+        plan.skip_syncs = Some(Skipped::All);
+        let changes = "linger_us = 9, snapshot_distance_bytes = 1048576, skip_syncs = \"all\"";
+        assert_eq!(plan.settings(), format!("{usual}, {changes}"));
+    }
 }

@@ -76,7 +76,7 @@ impl Outcome {
             experiment: Word::of(Experiment::Run),
             system: Word::of(plan.subject.system),
             version: plan.subject.version.clone(),
-            settings: plan.subject.settings.clone() + &plan.tuning.suffix(),
+            settings: plan.settings(),
             name: plan.name.clone(),
             unix_time_s: synod_process::utc::unix_seconds_now(),
             commit: machine.commit.clone(),
