@@ -1,4 +1,4 @@
-//! What was done to the packets between replicas.
+//! What was done to the packets of a run.
 
 use serde::{Deserialize, Serialize};
 
@@ -48,8 +48,12 @@ pub struct PacketLateness {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LinksReport {
-    /// Each link that was impaired, in each direction.
+    /// Each link between replicas that was impaired, in each direction.
     pub links: Vec<Passed>,
+    /// Further packets that the emulator lost although nobody asked for that: those of clients for which it had no memory, and those
+    /// that a host did not take. Absent if there were none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undelivered: Option<u64>,
     /// CPU time of the emulator; not part of any figure.
     pub cpu_us: u64,
     /// Absent from older results.
@@ -63,6 +67,11 @@ impl LinksReport {
         let refused: u64 = self.links.iter().map(|link| link.refused).sum();
         if refused > 0 {
             return Some(format!("the emulator had no memory for {refused} packets"));
+        }
+        if let Some(undelivered) = self.undelivered {
+            return Some(format!(
+                "the emulator could not deliver {undelivered} packets"
+            ));
         }
         let lateness = self.lateness?;
         let share = lateness.late as f64 / lateness.delayed.max(1) as f64;
@@ -92,6 +101,7 @@ mod tests {
                 cut: 5,
                 refused,
             }],
+            undelivered: None,
             cpu_us: 1,
             lateness: Some(PacketLateness {
                 delayed: 1_000,

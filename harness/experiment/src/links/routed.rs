@@ -7,6 +7,7 @@ use synod_engine::ids::ReplicaId;
 use synod_network::host::Host;
 use synod_network::hosts::Hosts;
 use synod_network::router::link::Counts;
+use synod_network::router::messages::RouterReport;
 use synod_records::links_report::{LinksReport, PacketLateness, Passed};
 
 use super::{Affected, Impairments, LinkId};
@@ -42,7 +43,7 @@ impl RoutedLinks {
 
     pub fn affected(&self) -> anyhow::Result<Affected> {
         let mut affected = Affected::default();
-        for (_, counts) in self.counts()?.0 {
+        for (_, counts) in self.between_replicas(&self.hosts.report()?) {
             affected.arrived += counts.packets;
             affected.cut += counts.cut;
             affected.lost += counts.lost;
@@ -57,9 +58,9 @@ impl RoutedLinks {
 
     /// `None` if no packet passed the router.
     pub fn report(&self) -> anyhow::Result<Option<LinksReport>> {
-        let (counts, report) = self.counts()?;
+        let report = self.hosts.report()?;
         let network = self.hosts.network();
-        let links = counts.into_iter().map(|(link, counts)| {
+        let passed = |(link, counts): (LinkId, Counts)| {
             let (from, to) = ends(&link);
             Passed {
                 from: link.0.0,
@@ -71,28 +72,13 @@ impl RoutedLinks {
                 cut: counts.cut,
                 refused: counts.refused,
             }
-        });
-        let links: Vec<Passed> = links.collect();
-        Ok((!links.is_empty()).then_some(LinksReport {
-            links,
-            cpu_us: report.cpu_us,
-            lateness: Some(PacketLateness {
-                delayed: report.lateness.delayed,
-                late: report.lateness.late,
-                mean_us: report.lateness.mean_us,
-                max_us: report.lateness.max_us,
-            }),
-        }))
+        };
+        let links = self.between_replicas(&report).into_iter().map(passed);
+        Ok(links_report(links.collect(), &report))
     }
 
-    /// Of the links between replicas that packets passed.
-    fn counts(
-        &self,
-    ) -> anyhow::Result<(
-        Vec<(LinkId, Counts)>,
-        synod_network::router::messages::RouterReport,
-    )> {
-        let report = self.hosts.report()?;
+    /// The links between replicas that packets passed.
+    fn between_replicas(&self, report: &RouterReport) -> Vec<(LinkId, Counts)> {
         let replica = |address| {
             let mut replicas = self.replicas.iter().copied();
             replicas.find(|id| Host::Replica(id.0).address() == address)
@@ -101,10 +87,60 @@ impl RoutedLinks {
             let ends = replica(link.from).zip(replica(link.to))?;
             Some((ends, link.counts))
         });
-        Ok((links.collect(), report))
+        links.collect()
     }
+}
+
+/// Only the `links` between replicas are listed, but the emulator spoils a run just as well if it fails a client.
+fn links_report(links: Vec<Passed>, report: &RouterReport) -> Option<LinksReport> {
+    let refused: u64 = report.links.iter().map(|link| link.counts.refused).sum();
+    let listed: u64 = links.iter().map(|link| link.refused).sum();
+    (!report.links.is_empty()).then(|| LinksReport {
+        links,
+        undelivered: Some(refused - listed + report.failed).filter(|packets| *packets > 0),
+        cpu_us: report.cpu_us,
+        lateness: Some(PacketLateness {
+            delayed: report.lateness.delayed,
+            late: report.lateness.late,
+            mean_us: report.lateness.mean_us,
+            max_us: report.lateness.max_us,
+        }),
+    })
 }
 
 fn ends((from, to): &LinkId) -> (Host, Host) {
     (Host::Replica(from.0), Host::Replica(to.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_network::router::messages::LinkReport;
+
+    use super::*;
+
+    #[test]
+    fn an_emulator_that_fails_only_clients_has_fallen_short() {
+        let shortfall = |refused, failed| {
+            let link = LinkReport {
+                from: Host::Client(1).address(),
+                to: Host::Replica(1).address(),
+                counts: Counts {
+                    packets: 100,
+                    refused,
+                    ..Counts::default()
+                },
+            };
+            let report = RouterReport {
+                links: vec![link],
+                failed,
+                ..RouterReport::default()
+            };
+            let report = links_report(Vec::new(), &report);
+            report.expect("packets have passed").shortfall()
+        };
+        assert_eq!(shortfall(0, 0), None);
+        let expected = "the emulator could not deliver 5 packets";
+        assert_eq!(shortfall(2, 3).as_deref(), Some(expected));
+        assert!(links_report(Vec::new(), &RouterReport::default()).is_none());
+    }
 }

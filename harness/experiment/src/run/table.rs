@@ -271,7 +271,7 @@ fn network(plan: &Plan) -> String {
 fn links(report: &LinksReport) -> String {
     let sum = |of: fn(&Passed) -> u64| thousands(report.links.iter().map(of).sum());
     let mut text = format!(
-        "{} packets on impaired links: {} lost, {} dropped by full queues, {} cut off; the emulator took {} of CPU time",
+        "{} packets on impaired links between replicas: {} lost, {} dropped by full queues, {} cut off; the emulator took {} of CPU time",
         sum(|link| link.count),
         sum(|link| link.lost),
         sum(|link| link.dropped),
