@@ -110,10 +110,10 @@ def nine_replicas(runs):
     return {"leader CPU per command, 9 / 3 replicas": at_most(2.6, growth)}
 
 
-def kills(runs):
-    """Twenty times SIGKILL, under load."""
+def kills(runs, load=("--rate", 5000)):
+    """Twenty times SIGKILL, under load. Each replica is back a second later, and has three more until it is needed for a quorum."""
     faults = [word for second in range(2, 20, 4) for word in ("--fault", f"kill leader at {second}s")]
-    results = [runs.run(["--rate", 5000, *faults], seconds=22) for _ in range(4)]
+    results = [runs.run([*load, *faults], seconds=22) for _ in range(4)]
     gaps = [fault.get("gap_ms", 0) for result in results for fault in result["faults"]]
     assert len(gaps) == 20, gaps
     return {
@@ -286,6 +286,7 @@ ROWS = [
     ("steady-linger", "loopback, the same with --linger 1000", 13, steady_lingering),
     ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
+    ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
     ("calm", "loopback, no reason to elect anybody", 14, calm),
     ("reads", "loopback, reads without the log", 6, reads),
