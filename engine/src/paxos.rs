@@ -20,6 +20,7 @@ pub mod log_extent;
 pub mod newcomer;
 pub mod nonvoters;
 pub mod offers;
+pub mod optional_downloads;
 pub mod persist;
 pub mod read_index;
 pub mod repair;

@@ -38,6 +38,7 @@ use crate::paxos::lease::Leases;
 use crate::paxos::newcomer::Newcomer;
 use crate::paxos::nonvoters::NonVoters;
 use crate::paxos::offers::Offers;
+use crate::paxos::optional_downloads::OptionalDownloads;
 use crate::paxos::persist::Persist;
 use crate::paxos::read_index::ReadQuestions;
 use crate::paxos::repair::Repair;
@@ -78,6 +79,7 @@ pub struct Replica {
     tenure: Tenure,
     retention: Retention,
     offers: Offers,
+    optional_downloads: OptionalDownloads,
     /// The snapshot being downloaded, if this replica was far behind the others.
     download: Option<Download>,
     batcher: Batcher,

@@ -4,8 +4,7 @@
 //! smaller than the slots that it lacks, a new snapshot takes it to where the leader's stream can begin. ZooKeeper decides in a
 //! similar way (ZOOKEEPER-1413). Nothing about safety depends on this, and the peer gets the slots that it asks for in any case.
 //!
-//! The peer fetches no slots while it downloads. So if a log has them, the download is *optional*: it is given up as soon as a fetch
-//! would be.
+//! [`OptionalDownloads`](super::optional_downloads::OptionalDownloads) is the side of that peer.
 
 use crate::config::Config;
 use crate::ids::{REPLICAS_MAX, ReplicaId, Slot, Time};
@@ -18,14 +17,9 @@ const LAG_SHARE_MIN: u64 = 16;
 /// A peer that could not use a snapshot is left to fetch slots for so many election timeouts.
 const PAUSE_TIMEOUTS: u64 = 10;
 
-/// The offers that a replica makes and gets.
+/// The latest offer to each peer.
 #[derive(Clone, Debug, Default)]
-pub struct Offers {
-    /// The latest one to each peer.
-    made: [Option<Offer>; REPLICAS_MAX as usize + 1],
-    /// When this replica last gave up an optional download, and its commit index then.
-    given_up: Option<(Time, Slot)>,
-}
+pub struct Offers([Option<Offer>; REPLICAS_MAX as usize + 1]);
 
 #[derive(Clone, Copy, Debug)]
 enum Offer {
@@ -55,15 +49,6 @@ pub enum OfferVerdict {
     Now,
 }
 
-/// What a replica does with an offer although a log seems to have its next slot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OfferAnswer {
-    Try,
-    Decline,
-    /// It has got no slot since it gave up the last one, so that log may be unreadable.
-    Need,
-}
-
 impl Offers {
     /// Judges a request for slots that have left memory. `newest` is the newest snapshot of this replica.
     pub fn judge(
@@ -79,7 +64,7 @@ impl Offers {
             return OfferVerdict::Nothing;
         }
         let pause_ns = pause_ns(config);
-        let offer = &mut self.made[usize::from(lag.peer.0)];
+        let offer = &mut self.0[usize::from(lag.peer.0)];
         match *offer {
             Some(Offer::Made(slot, at)) if slot >= lag.from && now.since(at) < pause_ns => {
                 OfferVerdict::Nothing
@@ -98,24 +83,10 @@ impl Offers {
 
     /// A peer gets a part of the snapshot of this slot, for whatever reason.
     pub fn note_part(&mut self, now: Time, peer: ReplicaId, slot: Slot) {
-        self.made[usize::from(peer.0)] = Some(Offer::Made(slot, now));
-    }
-
-    /// Answers an offer. The pause is kept here as well, because each peer knows only of its own offers.
-    pub fn answer(&self, now: Time, commit_index: Slot, config: &Config) -> OfferAnswer {
-        match self.given_up {
-            Some((_, held)) if held >= commit_index => OfferAnswer::Need,
-            Some((at, _)) if now.since(at) < pause_ns(config) => OfferAnswer::Decline,
-            _ => OfferAnswer::Try,
-        }
-    }
-
-    /// An optional download has ended without a snapshot.
-    pub fn note_given_up(&mut self, now: Time, commit_index: Slot) {
-        self.given_up = Some((now, commit_index));
+        self.0[usize::from(peer.0)] = Some(Offer::Made(slot, now));
     }
 }
 
-fn pause_ns(config: &Config) -> u64 {
+pub(super) fn pause_ns(config: &Config) -> u64 {
     PAUSE_TIMEOUTS * config.timers.election_timeout_ns
 }

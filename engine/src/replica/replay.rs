@@ -17,6 +17,7 @@ use crate::paxos::learner::Learner;
 use crate::paxos::lease::Leases;
 use crate::paxos::nonvoters::NonVoters;
 use crate::paxos::offers::Offers;
+use crate::paxos::optional_downloads::OptionalDownloads;
 use crate::paxos::persist::{Persist, stored_bytes, value_bytes};
 use crate::paxos::read_index::ReadQuestions;
 use crate::paxos::repair::Repair;
@@ -239,6 +240,7 @@ impl Replay {
             leases: Leases::new(now),
             retention,
             offers: Offers::default(),
+            optional_downloads: OptionalDownloads::default(),
             download: None,
             round_seen: self.round_seen,
             leadership: Leadership::UNKNOWN,

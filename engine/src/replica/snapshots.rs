@@ -8,7 +8,8 @@ use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart}
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
 use crate::paxos::download::{Download, PartVerdict, part_ns};
-use crate::paxos::offers::{Lag, OfferAnswer, OfferVerdict};
+use crate::paxos::offers::{Lag, OfferVerdict};
+use crate::paxos::optional_downloads::OfferAnswer;
 use crate::paxos::repair::Repair;
 
 use super::{Replica, Role};
@@ -188,7 +189,7 @@ impl Replica {
             && !download.is_complete()
             && (download.silent_ns(now) >= patience_ns || self.election.is_gone(download.source()))
         {
-            self.offers.note_given_up(now, commit_index);
+            self.optional_downloads.note_given_up(now, commit_index);
             self.counters.downloads_failed += 1;
             self.fetches.pause(download.source(), now);
             self.end_download(out);
@@ -288,7 +289,9 @@ impl Replica {
     fn take_offer(&mut self, now: Time, from: ReplicaId) {
         let (config, held) = (&self.config, self.slots.commit_index());
         let log = self.election.best_source(now, config, held, held, None);
-        let answer = log.map_or(OfferAnswer::Need, |_| self.offers.answer(now, held, config));
+        let answer = log.map_or(OfferAnswer::Need, |_| {
+            self.optional_downloads.answer(now, held, config)
+        });
         let mut download = Download::new(now, from, config.limits.snapshot_part_bytes);
         download.optional_patience_ns = match answer {
             OfferAnswer::Try => Some(self.fetches.patience_ns(now, config)),
@@ -316,7 +319,8 @@ impl Replica {
             self.counters.downloads_failed += 1;
             let mut pause_ns = self.config.timers.election_timeout_ns;
             if download.optional_patience_ns.is_some() {
-                self.offers.note_given_up(now, self.slots.commit_index());
+                self.optional_downloads
+                    .note_given_up(now, self.slots.commit_index());
                 pause_ns = 0;
             }
             self.fetches.pause(download.source(), now.plus(pause_ns));
