@@ -270,10 +270,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
     }
 
     async fn close(self) {
-        let (wal, network, snapshots) = self.driver.into_parts();
-        network.close().await;
-        let _notice = LateNotice::start(FINISH_MAX, WAITS_FOR_DISK.to_owned());
-        drop(snapshots);
+        let (wal, _notice) = self.close_all_but_wal(WAITS_FOR_DISK.to_owned()).await;
         match wal.finish(FINISH_MAX) {
             Ok(true) => {}
             Ok(false) => tracing::warn!(
@@ -284,12 +281,22 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         }
     }
 
-    /// The disk goes last, because it may hang. The error is only reported after that, so the notice has it too.
+    /// The error is only reported when the disk has finished, so the notice has it too.
     async fn abandon(self, why: &anyhow::Error) {
+        let notice = format!("{why:#}; {WAITS_FOR_DISK}");
+        let (wal, _notice) = self.close_all_but_wal(notice).await;
+        drop(wal);
+    }
+}
+
+impl<N: Links, M: StateMachine> Member<N, M> {
+    /// The disk goes last, because it may hang. If it does, `notice` is logged.
+    async fn close_all_but_wal(self, notice: String) -> (FileWal, LateNotice) {
         let (wal, network, snapshots) = self.driver.into_parts();
         network.close().await;
-        let _notice = LateNotice::start(FINISH_MAX, format!("{why:#}; {WAITS_FOR_DISK}"));
-        drop((snapshots, wal));
+        let notice = LateNotice::start(FINISH_MAX, notice);
+        drop(snapshots);
+        (wal, notice)
     }
 }
 
