@@ -169,13 +169,7 @@ impl Environment {
 
 impl Disk {
     pub fn of(directory: &Path) -> Disk {
-        // The ancestors of a relative path end before the working directory.
-        let directory = std::path::absolute(directory).unwrap_or_default();
-        let existing = directory
-            .ancestors()
-            .find_map(|path| path.canonicalize().ok());
-        let existing = existing.unwrap_or_else(|| PathBuf::from("/"));
-        Disk::in_mounts(&read("/proc/self/mountinfo"), &existing)
+        Disk::in_mounts(&read("/proc/self/mountinfo"), &existing_part(directory))
     }
 
     pub fn is_memory(&self) -> bool {
@@ -244,9 +238,24 @@ fn line(path: &str) -> String {
     }
 }
 
+/// The directory or, if it is yet to be made, the nearest one above it.
+fn existing_part(directory: &Path) -> PathBuf {
+    // The ancestors of a relative path end before the working directory.
+    let directory = std::path::absolute(directory).unwrap_or_default();
+    let mut ancestors = directory.ancestors();
+    let existing = ancestors.find_map(|path| path.canonicalize().ok());
+    existing.unwrap_or_else(|| PathBuf::from("/"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_relative_directory_that_is_yet_to_be_made_is_on_the_disk_of_the_working_directory() {
+        let working = Path::new(".").canonicalize().unwrap();
+        assert_eq!(existing_part(Path::new("not/made/yet")), working);
+    }
 
     #[test]
     fn the_longest_mount_point_wins() {
