@@ -114,10 +114,15 @@ fn a_sweep_goes_on_where_it_was_interrupted() {
     };
     let lost = sweep_with("\"problems\": []", "\"problems\": [\"5 were lost\"]");
     assert_eq!(lost.code, Some(1), "{}", lost.stderr);
+    // The refusal comes before the first run, though that is missing and the last one is the stranger.
+    let aside = out.path().join("aside");
+    std::fs::rename(runs.join(kept), &aside).expect("it was there");
     for key in ["commit", "build_profile", "filesystem", "cpu"] {
         let (old, new) = (format!("\"{key}\": \""), format!("\"{key}\": \"0"));
         refused(&sweep_with(&old, &new), &["another --name"]);
+        assert!(!result(kept).exists(), "it has measured first");
     }
+    std::fs::rename(aside, runs.join(kept)).expect("it was moved");
     std::fs::remove_file(result(cut)).expect("it was there");
     let failure = write(&runs.join(cut).join("failure.txt"), "a replica panicked");
     assert!(sweep().stderr.contains("a replica panicked") && !result(cut).exists());

@@ -134,6 +134,23 @@ const SYNOD: &str = "#0B5FC0";
 const P50: &str = "#00626B";
 
 #[test]
+fn a_row_of_another_machine_is_pointed_out() {
+    const WARNING: &str = "another machine, disk or build";
+    let directory = directory();
+    let add = |name: &str, cpu: &str| {
+        let change = |result: &mut serde_json::Value| {
+            result["name"] = name.into();
+            result["machine"]["cpu"] = cpu.into();
+        };
+        changed(name, &directory.path().join(name), change, |_, count| count);
+        page_of(directory.path())
+    };
+    add("peak", "one processor");
+    assert!(!add("lone", "one processor").contains(WARNING));
+    assert!(add("open", "another processor").contains(WARNING));
+}
+
+#[test]
 fn a_surge_is_drawn_to_its_top_and_named() {
     let directory = directory();
     let folder = directory.path().join("surge");
