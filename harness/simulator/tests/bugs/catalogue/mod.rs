@@ -6,6 +6,7 @@ mod client;
 mod consensus;
 mod held;
 mod leases;
+mod offers;
 mod orders;
 mod packets;
 mod queries;
@@ -175,6 +176,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         waits::BUGS,
         packets::BUGS,
         orders::BUGS,
+        offers::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }
