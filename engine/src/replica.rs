@@ -271,6 +271,11 @@ impl Replica {
         self.slots.commit_index()
     }
 
+    /// The highest commit index that a peer is known to have. While its own is lower, this replica is behind.
+    pub fn known_commit_index(&self) -> Slot {
+        self.learner.known()
+    }
+
     /// The highest ballot promised.
     pub fn promised(&self) -> Ballot {
         self.acceptor.promised()

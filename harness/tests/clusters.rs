@@ -253,6 +253,11 @@ fn every_replica_is_restarted_in_turn_under_load() {
         assert_eq!(fault["took_effect"], true, "{fault}");
         println!("{}: a gap of {} ms", fault["fault"], fault["gap_ms"]);
     }
+    // Each has missed slots while it was away.
+    for id in ["1", "2", "3"] {
+        let gauges = &result["replica_gauges"][id];
+        assert!(gauges["longest_catch_up_us"].as_u64() > Some(0), "{gauges}");
+    }
 }
 
 #[test]

@@ -81,6 +81,7 @@
 #[doc(hidden)]
 pub mod backup;
 #[doc(hidden)]
+mod catch_up_watch;
 pub mod certificate_watch;
 #[doc(hidden)]
 pub mod certificates;

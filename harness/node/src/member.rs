@@ -21,6 +21,7 @@ use synod_process::random::random_u64;
 use synod_storage::{DataDirectory, FileSnapshots, FileWal, OpenReport, OperatorLog, Replayed};
 use synod_transport::{Cipher, DirectNetwork, Woken};
 
+use crate::catch_up_watch::CatchUpWatch;
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
 use crate::directory::{check_values, not_opened};
@@ -56,6 +57,7 @@ pub struct Member<N: Network, M: StateMachine> {
     notes: [OperatorLog; 2],
     watch: TurnWatch,
     leader_log: LeaderLog,
+    catch_up: CatchUpWatch,
     /// Present if its metrics are served.
     scrapes: Option<Scrapes>,
     /// It was told to end while it led.
@@ -125,6 +127,7 @@ pub fn open<N: Links, S, M: StateMachine>(
             notes,
             watch: TurnWatch::new(),
             leader_log: LeaderLog::new(),
+            catch_up: CatchUpWatch::default(),
             scrapes,
             is_retiring: false,
         },
@@ -232,6 +235,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         self.watch
             .end(|metric, micros| driver.note_metric(metric, micros));
         self.leader_log.note(self.driver.replica());
+        self.watch_catch_up(now);
         self.answer_scrapes();
         if let Some(divergence) = self.driver.take_divergence() {
             tracing::error!("{divergence}");
@@ -335,6 +339,19 @@ impl<M: StateMachine> DirectNode for Member<DirectNetwork, M> {
 }
 
 impl<N: Network, M: StateMachine> Member<N, M> {
+    fn watch_catch_up(&mut self, now: Time) {
+        let replica = self.driver.replica();
+        let (own, known) = (replica.commit_index(), replica.known_commit_index());
+        let longest_us = self.catch_up.longest_us();
+        if let Some(notice) = self.catch_up.note(now, own, known) {
+            tracing::info!("{notice}");
+        }
+        if self.catch_up.longest_us() > longest_us {
+            self.driver
+                .note_metric(metrics::LONGEST_CATCH_UP_US, self.catch_up.longest_us());
+        }
+    }
+
     /// Gives out a copy of the metrics if somebody has asked for one.
     fn answer_scrapes(&mut self) {
         let Some(scrapes) = &mut self.scrapes else {
