@@ -30,12 +30,22 @@ sys.dont_write_bytecode = True
 from runs import Runs, client_cpu, cpu, median, p50, p99, throughput
 from slices import in_slices
 
+
+def time_behind(result):
+    return max(gauges.get("longest_catch_up_us", 0) for gauges in result["replica_gauges"].values()) / 1000
+
+
 FIGURES = {
     "commands/s": throughput,
     "p50, us": p50,
     "p99, us": p99,
     "replica CPU per command, us": cpu,
     "client CPU per command, us": client_cpu,
+}
+# Of runs with faults. Builds that are older than one of these figures have a zero, and then it is left out.
+FAULT_FIGURES = {
+    "longest gap, ms": lambda result: result["longest_gap_ms"],
+    "longest catch-up, ms": time_behind,
 }
 # Flags of `synod run` with which a load can't be stopped, or is not one process of this machine.
 NOT_IN_SLICES = ("--rate", "--fault", "--kill-leader-after", "--load-processes", "--inventory")
@@ -102,7 +112,10 @@ def main():
         order = slice(None, None, -1 if nth % 2 else 1)
         pairs.append(measure(builds[order], arguments)[order])
     commits, last = [result["commit"] for result in pairs[0]], pairs[-1][-1]
-    figures = {name: compare(*zip(*pairs), figure) for name, figure in FIGURES.items() if not (arguments.slices and figure is p99)}
+    wanted = {name: figure for name, figure in FIGURES.items() if not (arguments.slices and figure is p99)}
+    if last["faults"]:
+        wanted.update((name, figure) for name, figure in FAULT_FIGURES.items() if all(all(map(figure, pair)) for pair in pairs))
+    figures = {name: compare(*zip(*pairs), figure) for name, figure in wanted.items()}
     problems = [problem for runs in builds for problem in runs.failures]
     report = {"schema_version": 1, "flags": arguments.flags, "slices": arguments.slices, "commits": commits}
     report.update(figures=figures, problems=problems)
