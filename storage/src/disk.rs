@@ -22,6 +22,8 @@ pub enum OpenMode {
     Read,
     /// Reading whole pages of a segment into aligned memory, as the disk has them or will after a sync.
     ReadSegment,
+    /// Reading durable groups of a segment into aligned memory, while the log is in use.
+    ReadGroups,
     /// Creating a small file, which must not exist.
     Create,
     /// Writing whole pages to a segment.
@@ -184,7 +186,7 @@ impl Disk for RealDisk {
     fn open(&self, name: &str, mode: OpenMode) -> io::Result<Arc<File>> {
         let mut options = OpenOptions::new();
         match mode {
-            OpenMode::Read | OpenMode::ReadSegment => options.read(true),
+            OpenMode::Read | OpenMode::ReadSegment | OpenMode::ReadGroups => options.read(true),
             OpenMode::Create | OpenMode::CreateSegment => {
                 options.read(true).write(true).create_new(true)
             }

@@ -1,4 +1,7 @@
 //! Reads values back from the segments, in the background.
+//!
+//! Reads bypass the page cache where writes do: none of these pages would be there, and most are needed once. The kernel then does
+//! not read ahead, so groups that lie close together are read with one call.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,12 +11,18 @@ use synod_engine::ids::Slot;
 use synod_engine::message::Value;
 use synod_engine::seams::WalRead;
 
-use crate::buffer::AlignedBuffer;
+use crate::buffer::{AlignedBuffer, PAGE_BYTES};
+use crate::config::GROUP_BYTES_MAX;
 use crate::disk::{Disk, OpenMode};
 use crate::format::Sequence;
 use crate::group::{self, Found};
 use crate::index::{Location, Run};
 use crate::record;
+
+/// The most that is read with one call.
+const SPAN_BYTES_MAX: u64 = GROUP_BYTES_MAX as u64;
+/// So much between two groups is read along with them, though it is not needed. It stays in memory as long as their values do.
+const GAP_BYTES_MAX: u64 = PAGE_BYTES as u64;
 
 pub struct ReadJob {
     pub from: Slot,
@@ -24,14 +33,13 @@ pub struct ReadJob {
     pub bytes_max: usize,
 }
 
-/// Caches the file and the group read last, since the next run of a read usually needs them again.
+/// Keeps the file that was read last open until the job ends.
 pub struct Reader<D: Disk> {
     disk: D,
     /// Segments below this one have been dropped or are about to be. What is missing there was trimmed, and is not
     /// damage.
     live_from: Arc<AtomicU64>,
     file: Option<(Sequence, D::File)>,
-    group: Option<(Sequence, u64, Bytes)>,
 }
 
 /// A completed read. Damage found by a read is not a failure of the WAL: it ends the read early, and the caller asks
@@ -77,7 +85,6 @@ impl<D: Disk> Reader<D> {
             disk,
             live_from,
             file: None,
-            group: None,
         }
     }
 
@@ -88,12 +95,8 @@ impl<D: Disk> Reader<D> {
             slots_max: job.slots_max,
             bytes_max: job.bytes_max,
         };
-        let end = job
-            .runs
-            .iter()
-            .try_for_each(|run| self.gather(run, &mut gathered));
-        // A group has up to 2 MiB and a file needs a descriptor, so neither is kept when there is nothing to read.
-        self.group = None;
+        let end = spans(&job.runs).try_for_each(|span| self.read_span(span, &mut gathered));
+        // A file needs a descriptor, so it is not kept when there is nothing to read.
         self.file = None;
         let damage = match end {
             Ok(()) | Err(End::Enough | End::Trimmed) => None,
@@ -108,10 +111,43 @@ impl<D: Disk> Reader<D> {
         }
     }
 
-    /// Reads the values of one run, whose records follow each other in their group.
-    fn gather(&mut self, run: &Run, gathered: &mut ValueBuffer) -> Result<(), End> {
+    /// Reads the groups of these runs with one call, and takes their values up to the first damage.
+    fn read_span(&mut self, runs: &[Run], gathered: &mut ValueBuffer) -> Result<(), End> {
+        let (first, last) = (&runs[0].location, &runs[runs.len() - 1].location);
+        let within = |location: &Location| {
+            let start = (location.offset - first.offset) as usize;
+            start..start + location.group_bytes as usize
+        };
+        let groups = || runs.chunk_by(|one, next| one.location.offset == next.location.offset);
+        let mut buffer = AlignedBuffer::new(within(last).end);
+        match self.fill(first, &mut buffer) {
+            Ok(()) => {}
+            // A sector that can't be read must not cost the groups before it.
+            Err(_) if first.offset < last.offset => {
+                return groups().try_for_each(|group| self.read_span(group, gathered));
+            }
+            Err(error) => return Err(self.trouble(first, error.to_string())),
+        }
+        let sound = groups().take_while(|group| {
+            let location = &group[0].location;
+            let bytes = &mut buffer.as_mut_slice()[within(location)];
+            let found = group::unseal(bytes, location.identity, location.offset);
+            matches!(found, Found::Group(_))
+        });
+        let (sound, damaged) = runs.split_at(sound.map(<[Run]>::len).sum());
+        let span = Bytes::from_owner(buffer);
+        for run in sound {
+            self.gather(run, &span.slice(within(&run.location)), gathered)?;
+        }
+        match damaged.first() {
+            Some(run) => Err(self.trouble(&run.location, "the group is damaged".to_string())),
+            None => Ok(()),
+        }
+    }
+
+    /// Takes the values of one run, whose records follow each other in their group.
+    fn gather(&self, run: &Run, group: &Bytes, gathered: &mut ValueBuffer) -> Result<(), End> {
         let location = &run.location;
-        let group = self.group(location)?;
         let mut at = location.at as usize;
         let mut expected = None;
         while expected.is_none_or(|slot| slot <= run.last) {
@@ -134,32 +170,12 @@ impl<D: Disk> Reader<D> {
         Ok(())
     }
 
-    fn group(&mut self, location: &Location) -> Result<Bytes, End> {
-        if let Some((sequence, offset, group)) = &self.group
-            && (*sequence, *offset) == (location.sequence, location.offset)
-        {
-            return Ok(group.clone());
-        }
-        let mut buffer = AlignedBuffer::new(location.group_bytes as usize);
-        self.fill(location, &mut buffer)
-            .map_err(|error| self.trouble(location, error.to_string()))?;
-        match group::unseal(buffer.as_mut_slice(), location.identity, location.offset) {
-            Found::Group(_) => {}
-            Found::Unwritten | Found::Torn(_) | Found::Damaged(..) => {
-                return Err(self.trouble(location, "the group is damaged".to_string()));
-            }
-        }
-        let group = Bytes::from_owner(buffer);
-        self.group = Some((location.sequence, location.offset, group.clone()));
-        Ok(group)
-    }
-
     fn fill(&mut self, location: &Location, buffer: &mut AlignedBuffer) -> std::io::Result<()> {
         let file = match &self.file {
             Some((kept, file)) if *kept == location.sequence => file.clone(),
             Some(_) | None => {
                 let name = location.sequence.segment_name();
-                let file = self.disk.open(&name, OpenMode::Read)?;
+                let file = self.disk.open(&name, OpenMode::ReadGroups)?;
                 self.file = Some((location.sequence, file.clone()));
                 file
             }
@@ -181,11 +197,54 @@ impl<D: Disk> Reader<D> {
     }
 }
 
+/// Divides runs into those that are read with one call.
+fn spans(mut runs: &[Run]) -> impl Iterator<Item = &[Run]> {
+    let end = |group: &Location| group.offset + u64::from(group.group_bytes);
+    std::iter::from_fn(move || {
+        let first = runs.first()?.location;
+        let joined = runs.windows(2).take_while(|pair| {
+            let (one, next) = (&pair[0].location, &pair[1].location);
+            next.sequence == first.sequence
+                && (one.offset..=end(one) + GAP_BYTES_MAX).contains(&next.offset)
+                && end(next) - first.offset <= SPAN_BYTES_MAX
+        });
+        runs.split_off(..1 + joined.count())
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::format::SegmentIdentity;
     use crate::memory::MemoryDisk;
+
+    /// How many runs each span has. A run is given by its segment, and by the first page and the number of pages of its group.
+    fn span_lengths(groups: &[(u64, u64, u32)]) -> Vec<usize> {
+        let run = |&(sequence, page, pages): &(u64, u64, u32)| {
+            let location = Location {
+                sequence: Sequence(sequence),
+                identity: SegmentIdentity(1),
+                offset: page * 4096,
+                group_bytes: pages * 4096,
+                at: 200,
+            };
+            Run::one(Slot(1), location, 10)
+        };
+        let runs: Vec<Run> = groups.iter().map(run).collect();
+        spans(&runs).map(<[Run]>::len).collect()
+    }
+
+    #[test]
+    fn groups_that_lie_close_together_are_read_with_one_call() {
+        assert_eq!(span_lengths(&[]), [0; 0]);
+        assert_eq!(span_lengths(&[(1, 1, 2), (1, 1, 2), (1, 3, 1)]), [3]);
+        assert_eq!(span_lengths(&[(1, 1, 2), (1, 4, 1), (1, 7, 1)]), [2, 1]);
+        assert_eq!(span_lengths(&[(1, 1, 1), (2, 2, 1), (2, 3, 1)]), [1, 2]);
+        // A newer record has replaced one in the middle of an older group.
+        assert_eq!(span_lengths(&[(1, 1, 1), (1, 2, 1), (1, 1, 1)]), [2, 1]);
+        let long = [(1, 1, 500), (1, 501, 12), (1, 513, 1), (1, 514, 512)];
+        assert_eq!(span_lengths(&long), [2, 1, 1]);
+    }
 
     #[test]
     fn what_is_missing_below_the_oldest_live_segment_was_trimmed() {

@@ -51,32 +51,60 @@ fn on_both_backends(test: impl Fn(Config)) {
     });
 }
 
-/// After a failed sync, the cache has pages that the disk has not. Through it, the second replay would read nothing from the device.
-#[test]
-fn a_replay_reads_the_disk_and_not_the_page_cache() {
-    let read_bytes = || {
-        let account = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+/// How many bytes devices have read meanwhile for `self` or `thread-self`. It is 0 if the kernel keeps no such account.
+fn bytes_from_devices<T>(whose: &str, work: impl FnOnce() -> T) -> u64 {
+    let so_far = || {
+        let account = std::fs::read_to_string(format!("/proc/{whose}/io")).ok()?;
         let mut lines = account.lines();
         lines.find_map(|line| line.strip_prefix("read_bytes: ")?.parse::<u64>().ok())
     };
-    let directory = directory();
-    let config = config(directory.path(), BackendChoice::Auto);
-    init(&config).unwrap();
-    let (mut wal, report, _) = reopen(&config);
+    let before = so_far().unwrap_or(0);
+    work();
+    so_far().unwrap_or(0) - before
+}
+
+fn with_a_hundred_slots(config: &Config) -> (FileWal, OpenReport) {
+    init(config).unwrap();
+    let (mut wal, report, _) = reopen(config);
     let mut history = History::default();
     for slot in 1..=100 {
         history.append(&mut wal, accepted(slot, 2_000));
     }
     wal.submit();
     settle(&mut wal, history.last());
+    (wal, report)
+}
+
+/// The reader has a thread of its own, so this is the account of the process. Other tests can only add to it.
+#[test]
+fn slots_for_a_peer_do_not_fill_the_page_cache() {
+    let directory = directory();
+    let config = config(directory.path(), BackendChoice::Auto);
+    let (mut wal, report) = with_a_hundred_slots(&config);
+    let is_counted = bytes_from_devices("thread-self", || {
+        let segment = config.directory.join("wal-0000000000000001.seg");
+        std::fs::read(segment).unwrap()
+    }) > 0;
+    let bytes = bytes_from_devices("self", || {
+        assert_eq!(read(&mut wal, 1, 100, 1 << 20).values.len(), 100);
+    });
+    let is_direct = report.backend.contains("(direct");
+    assert!(!is_direct || !is_counted || bytes >= 200_000, "{bytes}");
+}
+
+/// After a failed sync, the cache has pages that the disk has not. Through it, the second replay would read nothing from the device.
+#[test]
+fn a_replay_reads_the_disk_and_not_the_page_cache() {
+    let directory = directory();
+    let config = config(directory.path(), BackendChoice::Auto);
+    let (wal, report) = with_a_hundred_slots(&config);
     drop(wal);
     let replay = |backend| {
-        let before = read_bytes().unwrap_or(0);
-        reopen(&Config {
+        let config = Config {
             backend,
             ..config.clone()
-        });
-        read_bytes().unwrap_or(0) - before
+        };
+        bytes_from_devices("thread-self", || reopen(&config))
     };
     let first = replay(BackendChoice::Auto);
     for backend in [BackendChoice::Auto, BackendChoice::Blocking] {

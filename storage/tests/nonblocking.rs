@@ -347,3 +347,21 @@ fn the_segment_with_the_newest_durable_group_is_never_dropped() {
     assert_eq!(opened.carried.promised, crate::common::ballot(5));
     assert_eq!(opened.carried.trim_floor, Slot(100));
 }
+
+/// Neighbouring groups are read with one call, which fails as a whole.
+#[test]
+fn a_sector_that_can_not_be_read_does_not_cost_the_groups_before_it() {
+    let options = options(SEGMENT_BYTES);
+    let disk = disk(&options);
+    let (mut wal, _, _) = open(&disk, options).unwrap();
+    let mut history = History::default();
+    for slot in 1..=4 {
+        history.write(&mut wal, accepted(slot, 3000));
+    }
+    let segment = "wal-0000000000000001.seg";
+    disk.tamper(segment, |bytes| bytes.truncate(3 * 4096 + 512));
+    let before = [value(1, 3000), value(2, 3000)];
+    assert_eq!(read(&mut wal, 1, 4, 1 << 20).values, before);
+    let notes = wal.operator_log().take();
+    assert!(notes[0].contains("offset 12288"), "{notes:?}");
+}

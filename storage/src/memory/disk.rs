@@ -337,7 +337,7 @@ impl Disk for MemoryDisk {
     fn open(&self, name: &str, mode: OpenMode) -> io::Result<MemoryFile> {
         let mut state = self.state();
         match mode {
-            OpenMode::Read | OpenMode::ReadSegment | OpenMode::Segment => {
+            OpenMode::Read | OpenMode::ReadSegment | OpenMode::ReadGroups | OpenMode::Segment => {
                 state.file_of(name).map(MemoryFile)
             }
             OpenMode::Create | OpenMode::CreateSegment => {
