@@ -33,13 +33,17 @@ pub struct ReadJob {
     pub bytes_max: usize,
 }
 
-/// Keeps the file that was read last open until the job ends.
+/// Reads one job after the other.
 pub struct Reader<D: Disk> {
     disk: D,
     /// Segments below this one have been dropped or are about to be. What is missing there was trimmed, and is not
     /// damage.
     live_from: Arc<AtomicU64>,
+    /// The one that was read last, until the job ends.
     file: Option<(Sequence, D::File)>,
+    /// The group in which the last job ended, with its segment and offset. Under load a group has more than a job may return, so the
+    /// next one mostly begins there. It keeps up to [`SPAN_BYTES_MAX`] in memory.
+    group: Option<((Sequence, u64), Bytes)>,
 }
 
 /// A completed read. Damage found by a read is not a failure of the WAL: it ends the read early, and the caller asks
@@ -85,6 +89,7 @@ impl<D: Disk> Reader<D> {
             disk,
             live_from,
             file: None,
+            group: None,
         }
     }
 
@@ -95,7 +100,7 @@ impl<D: Disk> Reader<D> {
             slots_max: job.slots_max,
             bytes_max: job.bytes_max,
         };
-        let end = spans(&job.runs).try_for_each(|span| self.read_span(span, &mut gathered));
+        let end = self.read_runs(&job.runs, &mut gathered);
         // A file needs a descriptor, so it is not kept when there is nothing to read.
         self.file = None;
         let damage = match end {
@@ -109,6 +114,17 @@ impl<D: Disk> Reader<D> {
             },
             damage,
         }
+    }
+
+    fn read_runs(&mut self, mut runs: &[Run], gathered: &mut ValueBuffer) -> Result<(), End> {
+        while let Some((run, rest)) = runs.split_first()
+            && let Some((place, group)) = &self.group
+            && *place == (run.location.sequence, run.location.offset)
+        {
+            self.gather(run, group, gathered)?;
+            runs = rest;
+        }
+        spans(runs).try_for_each(|span| self.read_span(span, gathered))
     }
 
     /// Reads the groups of these runs with one call, and takes their values up to the first damage.
@@ -136,8 +152,10 @@ impl<D: Disk> Reader<D> {
         });
         let (sound, damaged) = runs.split_at(sound.map(<[Run]>::len).sum());
         let span = Bytes::from_owner(buffer);
-        for run in sound {
-            self.gather(run, &span.slice(within(&run.location)), gathered)?;
+        for run @ Run { location, .. } in sound {
+            let group = span.slice(within(location));
+            self.group = Some(((location.sequence, location.offset), group.clone()));
+            self.gather(run, &group, gathered)?;
         }
         match damaged.first() {
             Some(run) => Err(self.trouble(&run.location, "the group is damaged".to_string())),

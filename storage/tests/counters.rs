@@ -207,6 +207,22 @@ fn a_read_gives_as_many_slots_as_its_bytes_allow() {
     }
 }
 
+#[test]
+fn a_group_is_read_once_for_reads_that_follow_each_other() {
+    let (disk, mut wal, mut history) = held();
+    for slot in 1..=4 {
+        history.append(&mut wal, accepted(slot, 500));
+    }
+    wal.submit();
+    wal.backend_mut().complete(0);
+    wal.durable().unwrap();
+    let before = disk.bytes_read();
+    for slot in 1..=4 {
+        assert_eq!(read(&mut wal, slot, 4, 500).values, [value(slot, 500)]);
+    }
+    assert_eq!(disk.bytes_read() - before, PAGE as u64);
+}
+
 /// The groups of all segments start at the same offset.
 #[test]
 fn a_read_goes_through_segments() {
