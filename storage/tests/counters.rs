@@ -241,6 +241,9 @@ fn a_read_goes_through_segments() {
         .map(|slot| value(slot, if slot < 5 { 20_000 } else { 9_000 }))
         .collect();
     assert_eq!(read(&mut wal, 1, 9, 1 << 20).values, all);
+    for (slot, value) in (1..).zip(all) {
+        assert_eq!(read(&mut wal, slot, slot, 1 << 20).values, [value]);
+    }
     assert_eq!(counter(&wal, metrics::WAL_READS_DAMAGED), 0);
 }
 

@@ -10,6 +10,7 @@ mod offers;
 mod orders;
 mod packets;
 mod queries;
+mod reads;
 mod recovery;
 mod remarks;
 mod savings;
@@ -177,6 +178,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         packets::BUGS,
         orders::BUGS,
         offers::BUGS,
+        reads::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }
