@@ -80,8 +80,8 @@
 
 #[doc(hidden)]
 pub mod backup;
-#[doc(hidden)]
 mod catch_up_watch;
+#[doc(hidden)]
 pub mod certificate_watch;
 #[doc(hidden)]
 pub mod certificates;
