@@ -103,6 +103,10 @@ impl<D: Disk> Reader<D> {
         let end = self.read_runs(&job.runs, &mut gathered);
         // A file needs a descriptor, so it is not kept when there is nothing to read.
         self.file = None;
+        if let Err(End::Damaged(_)) = end {
+            // The next read of the disk may give other bytes.
+            self.group = None;
+        }
         let damage = match end {
             Ok(()) | Err(End::Enough | End::Trimmed) => None,
             Err(End::Damaged(what)) => Some(what),

@@ -365,3 +365,15 @@ fn a_sector_that_can_not_be_read_does_not_cost_the_groups_before_it() {
     let notes = wal.operator_log().take();
     assert!(notes[0].contains("offset 12288"), "{notes:?}");
 }
+
+#[test]
+fn a_record_that_was_read_wrongly_is_read_again() {
+    let options = options(SEGMENT_BYTES);
+    let disk = disk(&options);
+    let (mut wal, _, _) = open(&disk, options).unwrap();
+    History::default().write(&mut wal, accepted(1, 3000));
+    for expected in [vec![], vec![value(1, 3000)]] {
+        disk.tamper("wal-0000000000000001.seg", |bytes| bytes[4096 + 1000] ^= 1);
+        assert_eq!(read(&mut wal, 1, 1, 1 << 20).values, expected);
+    }
+}
