@@ -7,17 +7,22 @@ use synod_engine::ids::{Slot, Time};
 /// Every follower is behind for a moment now and then. Only this long is worth a line in the log.
 const FIRST_NOTICE_NS: u64 = 1_000_000_000;
 const NEXT_NOTICE_NS: u64 = 10_000_000_000;
+/// Under load, news of chosen slots keeps overtaking their values. A replica keeps up if it has them this soon after the news.
+const KEEPING_UP_NS: u64 = 100_000_000;
 
 #[derive(Default)]
 pub(crate) struct CatchUpWatch {
     behind: Option<Behind>,
     longest_ns: u64,
+    taken_ns: Option<u64>,
 }
 
 struct Behind {
     since: Time,
     /// The commit index then.
     from: Slot,
+    /// A slot that the replica has not reached yet, and when it was the highest known one.
+    goal: (Slot, Time),
     told_at: Option<Time>,
 }
 
@@ -35,13 +40,18 @@ impl CatchUpWatch {
             self.behind = (own < known).then_some(Behind {
                 since: now,
                 from: own,
+                goal: (known, now),
                 told_at: None,
             });
             return None;
         };
         let for_ns = now.since(behind.since);
         self.longest_ns = self.longest_ns.max(for_ns);
-        if own >= known {
+        let (goal, known_at) = behind.goal;
+        if own >= goal {
+            behind.goal = (known, now);
+        }
+        if own >= known || own >= goal && now.since(known_at) <= KEEPING_UP_NS {
             let notice = behind.told_at.map(|_| Notice::CaughtUp {
                 after_ns: for_ns,
                 slots: own.0.saturating_sub(behind.from.0),
@@ -62,9 +72,10 @@ impl CatchUpWatch {
         })
     }
 
-    /// The longest time behind so far, even if it still lasts.
-    pub fn longest_us(&self) -> u64 {
-        self.longest_ns / 1_000
+    /// The longest time behind so far, even if it still lasts, unless the last call has returned the same.
+    pub fn take_longest_us(&mut self) -> Option<u64> {
+        let is_new = self.taken_ns.replace(self.longest_ns) != Some(self.longest_ns);
+        is_new.then_some(self.longest_ns / 1_000)
     }
 }
 
@@ -100,7 +111,7 @@ mod tests {
             let notice = watch.note(Time(ms * 1_000_000), Slot(own), Slot(known))?;
             Some(format!("{ms}: {notice}"))
         });
-        (lines.collect(), watch.longest_us() / 1_000)
+        (lines.collect(), watch.take_longest_us().unwrap() / 1_000)
     }
 
     #[test]
@@ -113,6 +124,16 @@ mod tests {
             (6_400, 10, 9),
         ];
         assert_eq!(told(&turns), (vec![], 700));
+    }
+
+    #[test]
+    fn a_replica_that_always_lacks_the_last_few_slots_keeps_up() {
+        let trailing = |slots| {
+            let turns = (0..200).map(|nth| (10 * nth, nth, nth + slots));
+            told(&turns.collect::<Vec<_>>())
+        };
+        assert_eq!(trailing(10), (vec![], 100));
+        assert_eq!(trailing(11).1, 1_990);
     }
 
     #[test]

@@ -342,13 +342,12 @@ impl<N: Network, M: StateMachine> Member<N, M> {
     fn watch_catch_up(&mut self, now: Time) {
         let replica = self.driver.replica();
         let (own, known) = (replica.commit_index(), replica.known_commit_index());
-        let longest_us = self.catch_up.longest_us();
         if let Some(notice) = self.catch_up.note(now, own, known) {
             tracing::info!("{notice}");
         }
-        if self.catch_up.longest_us() > longest_us {
+        if let Some(longest_us) = self.catch_up.take_longest_us() {
             self.driver
-                .note_metric(metrics::LONGEST_CATCH_UP_US, self.catch_up.longest_us());
+                .note_metric(metrics::LONGEST_CATCH_UP_US, longest_us);
         }
     }
 

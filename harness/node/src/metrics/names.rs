@@ -9,7 +9,7 @@ synod_engine::define_metrics! {
     SCRAPES_REFUSED: Counter, Times;
     /// The time that scrapes took of the event loop, all together.
     SCRAPES_US: Counter, Microseconds;
-    /// The longest time for which this replica knew of chosen slots that it did not hold, even if that time still lasts.
+    /// The longest time that this replica has needed to catch up with chosen slots that it knew of, even if that time still lasts.
     LONGEST_CATCH_UP_US: Watermark, Microseconds;
     /// The longest turn of the event loop.
     LONGEST_TURN_US: Watermark, Microseconds;
