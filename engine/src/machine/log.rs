@@ -15,6 +15,8 @@ pub struct LogMachine {
 }
 
 impl StateMachine for LogMachine {
+    // Within the loop over a request, the hash stays in a register, and no reply has to be set up.
+    #[inline]
     fn apply(&mut self, command: &[u8], _reply: &mut Reply<'_>) {
         self.hash = xxh3_64_with_seed(command, self.hash);
     }
