@@ -137,6 +137,9 @@ pub struct Limits {
     pub fetch_bytes_max: usize,
     /// Concurrent fetches by a replica that is catching up.
     pub fetches_max: usize,
+    /// The share of its throughput that a leader gives up while a replica that was away would not catch up otherwise; see
+    /// [`crate::paxos::throttle`].
+    pub throttle_percent: u64,
     /// Bytes of WAL between snapshots. Of a small state they are taken up to four times as often, and of a state that is
     /// larger than this, after as many bytes as it has.
     pub snapshot_distance_bytes: u64,
@@ -306,6 +309,7 @@ impl Default for Limits {
             cache_bytes_max: 32 * MIB,
             fetch_bytes_max: MIB,
             fetches_max: 4,
+            throttle_percent: 50,
             snapshot_distance_bytes: 256 << 20,
             log_kept_bytes: 512 << 20,
             snapshot_step_bytes: 64 * KIB,
@@ -345,6 +349,7 @@ mod tests {
         assert!(broken(|c| c.limits.batch_bytes_max = 2 << 20).contains("batch_bytes_max"));
         assert!(broken(|c| c.preferred_leader = Some(ReplicaId(16))).contains("preferred_leader"));
         assert!(broken(|c| c.timers.linger_ns = 31_000_000).contains("linger_ns"));
+        assert!(broken(|c| c.limits.throttle_percent = 91).contains("throttle_percent"));
         assert!(broken(|c| c.block_bytes = 0).contains("block_bytes"));
         assert!(broken(|c| c.limits.state_hash_slots = 0).contains("state_hash_slots"));
         assert!(broken(|c| c.timers.heartbeat_ns = 200_000_000).contains("election_timeout_ns"));

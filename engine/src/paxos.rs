@@ -28,4 +28,5 @@ pub mod retention;
 pub mod slots;
 pub mod tenure;
 pub mod thrift;
+pub mod throttle;
 pub mod validation;

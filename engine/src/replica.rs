@@ -17,6 +17,7 @@ mod replay;
 mod retransmission;
 mod snapshots;
 mod succession;
+mod throttle;
 mod voters;
 
 use std::collections::VecDeque;
@@ -225,6 +226,7 @@ impl Replica {
                 or(leader.release_time().map(|time| time.deadline));
                 or(leader.gathering.deadline());
                 or(leader.linger.deadline());
+                or(leader.throttle.deadline());
                 or(self.persist.stall_at(timers.disk_stall_ns));
                 or(self.leases.others_until());
             }

@@ -116,6 +116,12 @@ impl Config {
             "1 to 16",
         )?;
         rule(
+            limits.throttle_percent <= 90,
+            "throttle_percent",
+            limits.throttle_percent as usize,
+            "0 to 90",
+        )?;
+        rule(
             limits.fetch_bytes_max <= FETCH_BYTES_CEILING,
             "fetch_bytes_max",
             limits.fetch_bytes_max,

@@ -109,6 +109,10 @@ crate::define_metrics! {
     GATHER_TIMEOUTS: Counter, Times;
     /// Times that withheld values were sent on their own, because one was overdue or no other one followed.
     THRIFT_TIMEOUTS: Counter, Times;
+    /// Times that this leader slowed down for a replica that had been away and did not catch up.
+    THROTTLES: Counter, Times;
+    /// The id of the replica for which it has slowed down at present, or 0.
+    THROTTLED_FOR: Gauge, Number;
 
     // Elections.
     /// Elections in which this replica was a candidate.

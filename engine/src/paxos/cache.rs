@@ -8,7 +8,7 @@ use crate::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 
 /// Chosen values kept in memory for lagging peers, regardless of their size.
 pub const CACHE_SLOTS_MAX: u64 = 65_536;
-/// What a follower keeps for peers that keep up: twice as much as a leader may have withheld from one of them when it dies.
+/// What a follower keeps for peers that keep up: as much as a leader may have withheld from one of them when it dies.
 pub const RECENT_BYTES_MAX: usize = 512 << 10;
 /// A peer that has been silent for so many heartbeats no longer counts as keeping up.
 const SILENT_HEARTBEATS: u64 = 2;
@@ -63,6 +63,11 @@ impl PeerCommitIndexes {
             true => config.limits.cache_bytes_max.min(RECENT_BYTES_MAX),
             false => config.limits.cache_bytes_max,
         }
+    }
+
+    /// Whether this peer, at its last heartbeat, had come as far as this replica had at the one before.
+    pub fn keeps_up(&self, peer: ReplicaId) -> bool {
+        self.of(peer).is_some_and(|heard| heard.keeps_up)
     }
 
     fn of(&self, peer: ReplicaId) -> Option<Heard> {

@@ -17,6 +17,7 @@ use crate::paxos::held::HeldByAll;
 use crate::paxos::linger::Linger;
 use crate::paxos::slots::Slots;
 use crate::paxos::thrift::{ReleaseTime, Thrift};
+use crate::paxos::throttle::Throttle;
 use crate::quorum::Tally;
 use peer::Peer;
 
@@ -50,6 +51,7 @@ pub struct Leader {
     progress_at: Time,
     pub gathering: Gathering,
     pub linger: Linger,
+    pub throttle: Throttle,
     pub confirmations: Confirmations,
     pub held: HeldByAll,
     /// Present while this leader hands over and takes nothing in.
@@ -84,6 +86,7 @@ impl Leader {
             progress_at: now,
             gathering: Gathering::new(&config.timers),
             linger: Linger::default(),
+            throttle: Throttle::default(),
             confirmations: Confirmations::default(),
             held: HeldByAll::default(),
             handover: None,
@@ -105,6 +108,7 @@ impl Leader {
     /// This replica was suspended, so there may be acknowledgements that it has not read yet.
     pub fn on_pause(&mut self, gap_ns: u64) {
         self.progress_at = self.progress_at.plus(gap_ns);
+        self.throttle.on_pause(gap_ns);
         for peer in &mut self.peers {
             peer.stuck_since = peer.stuck_since.plus(gap_ns);
         }
@@ -153,12 +157,17 @@ impl Leader {
     /// No batch has a deadline until [`Leader::lets_go`] is asked again. Returns whether one has waited in vain for the rest of a burst.
     pub fn end_waits(&mut self, now: Time, batcher: &Batcher) -> bool {
         self.linger.end_wait();
+        self.throttle.end_wait();
         let bytes = batcher.bytes();
         self.gathering.observe(now, bytes, self.in_flight_bytes)
     }
 
-    /// Whether what is waiting is proposed now if it has room, or waits for more requests.
+    /// Whether what is waiting is proposed now if it has room. It may wait for more requests, or for a peer that catches up.
     pub fn lets_go(&mut self, now: Time, batcher: &Batcher, config: &Config) -> bool {
+        // During a handover, all clients wait until the intake is empty.
+        if self.handover.is_none() && !self.throttle.lets_go(now, config) {
+            return false;
+        }
         let (bytes, is_full) = (batcher.bytes(), batcher.is_full());
         let has_gathered = is_full || self.gathering.lets_go(now, bytes, self.in_flight_bytes);
         has_gathered && self.linger.lets_go(now, config.timers.linger_ns, is_full)
@@ -195,13 +204,18 @@ impl Leader {
 
     /// The length of a batch at which it is better to begin another one.
     pub fn batch_bytes(&self, config: &Config) -> usize {
-        self.window_bytes(config) / BATCHES_IN_FLIGHT
+        let bytes = self.window_bytes(config) / BATCHES_IN_FLIGHT;
+        let pace = self.throttle.pace();
+        pace.map_or(bytes, |pace| bytes.min(pace.batch_bytes.max(1)))
     }
 
     /// How many bytes of admitted requests should wait at most.
     pub fn intake_bytes(&self, config: &Config) -> usize {
         let intake_bytes_max = config.limits.intake_bytes_max;
-        let bytes = self.flow.bytes_within(INTAKE_NS);
+        let bytes = match self.throttle.pace() {
+            Some(pace) => Some(pace.bytes_within(INTAKE_NS)),
+            None => self.flow.bytes_within(INTAKE_NS),
+        };
         bytes.map_or(intake_bytes_max, |bytes| {
             bytes.max(INTAKE_BYTES_MIN).min(intake_bytes_max)
         })
@@ -223,6 +237,7 @@ impl Leader {
             proposed_at: now,
         });
         self.in_flight_bytes += bytes;
+        self.throttle.on_proposed(now, bytes, config);
         if let Some(thrift) = &mut self.thrift {
             thrift.on_proposed(now, slot, bytes);
         }

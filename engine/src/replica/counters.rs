@@ -30,6 +30,7 @@ pub(super) struct Counters {
     pub(super) gaps_reported: u64,
     pub(super) gather_timeouts: u64,
     pub(super) thrift_timeouts: u64,
+    pub(super) throttles: u64,
     /// Questions whether this leader still leads, without repetitions.
     pub(super) confirmations_asked: u64,
     /// Questions up to where this replica has to apply, without repetitions.
@@ -90,6 +91,7 @@ impl Replica {
         report(metrics::GAPS_REPORTED, own.gaps_reported);
         report(metrics::GATHER_TIMEOUTS, own.gather_timeouts);
         report(metrics::THRIFT_TIMEOUTS, own.thrift_timeouts);
+        report(metrics::THROTTLES, own.throttles);
         report(metrics::CONFIRMATIONS, own.confirmations_asked);
         report(metrics::READ_INDEXES, own.read_indexes_asked);
         report(metrics::LEASES_AWAITED, own.leases_awaited);
@@ -139,6 +141,8 @@ impl Replica {
                 .leader
                 .map_or(0, |replica| u64::from(replica.0)),
         );
+        let throttled_for = self.throttled_for().map_or(0, |peer| peer.0);
+        report(metrics::THROTTLED_FOR, u64::from(throttled_for));
         report(metrics::BALLOT_ROUND, self.acceptor.promised().round);
         report(metrics::COMMIT_INDEX, self.slots.commit_index().0);
         report(metrics::TRIM_FLOOR, self.acceptor.trim_floor().0);

@@ -233,6 +233,7 @@ impl Replica {
         let own = self.slots.commit_index();
         self.peer_commit_indexes
             .observe(now, from, commit_index, own);
+        self.review_throttle(now, from, &heartbeat);
         if !self.config.voters.contains(from) {
             self.nonvoters.on_heartbeat(now, from, &heartbeat);
         }

@@ -45,6 +45,7 @@ mod sessions;
 mod slots;
 mod snapshot_sources;
 mod thrift;
+mod throttle;
 mod transfer;
 mod validation;
 mod voters;

@@ -109,6 +109,7 @@ milestones! {
     ReadDamaged "read-damaged" (WAL_READS_DAMAGED): "slots that a peer or the replica itself wanted could not be read back",
     SnapshotOffered "snapshot-offered" (SNAPSHOTS_OFFERED): "a peer was given a snapshot in place of slots",
     SnapshotPreferred "snapshot-preferred" (SNAPSHOTS_PREFERRED): "a peer was offered a snapshot that was much smaller than the slots that it lacked",
+    Throttled "throttled" (THROTTLES): "a leader slowed down for a replica that did not catch up",
     DownloadBegun "download-begun" (DOWNLOADS_BEGUN): "a replica began to fetch a snapshot",
     DownloadFailed "download-failed" (DOWNLOADS_FAILED): "a replica gave up fetching a snapshot",
     PartPostponed "part-postponed" (SNAPSHOT_PARTS_POSTPONED): "a part of a snapshot was not read yet, for too many were being read",

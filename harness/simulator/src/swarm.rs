@@ -473,6 +473,7 @@ fn small_limits(segment_bytes: u64) -> Limits {
         cache_bytes_max: 256 * KIB,
         fetch_bytes_max: 64 * KIB,
         fetches_max: 4,
+        throttle_percent: 0,
         // None, unless a seed says otherwise.
         snapshot_distance_bytes: 1 << 40,
         log_kept_bytes: 0,

@@ -4,6 +4,7 @@ mod scenario;
 
 mod cluster;
 mod determinism;
+mod full_load;
 mod gone_leaders;
 mod grey_leaders;
 mod narrow_links;

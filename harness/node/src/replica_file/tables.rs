@@ -65,6 +65,8 @@ pub struct LimitsTable {
     pub fetch_bytes_max: Option<usize>,
     /// Concurrent requests of a replica that catches up.
     pub fetches_max: Option<usize>,
+    /// The share of its throughput that a leader gives up while a replica that was away would not catch up otherwise.
+    pub throttle_percent: Option<u64>,
     /// Connections of clients.
     pub clients_max: Option<usize>,
     /// The log written from one snapshot to the next.
@@ -184,6 +186,7 @@ impl LimitsTable {
         set(&mut limits.cache_bytes_max, self.cache_bytes_max);
         set(&mut limits.fetch_bytes_max, self.fetch_bytes_max);
         set(&mut limits.fetches_max, self.fetches_max);
+        set(&mut limits.throttle_percent, self.throttle_percent);
         set(
             &mut limits.snapshot_distance_bytes,
             self.snapshot_distance_bytes,

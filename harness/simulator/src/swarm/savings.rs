@@ -1,4 +1,5 @@
-//! Seeds in which leaders withhold values from the followers that no quorum needs, or let batches wait for more requests.
+//! Seeds in which leaders withhold values from the followers that no quorum needs, or let batches wait for more requests
+//! or for a peer.
 
 use crate::random::Random;
 
@@ -16,6 +17,7 @@ impl Plan {
             self.timers.thrift_ns = random.one_of(&[0, 4 * MS, 40 * MS]);
             self.timers.linger_ns = random.one_of(&[0, 0, 0, MS / 4, MS]);
             self.timers.gather_ns = random.one_of(&[0, MS / 4, 2 * MS]);
+            self.limits.throttle_percent = random.one_of(&[0, 50, 90]);
         }
     }
 }

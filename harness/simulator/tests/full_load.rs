@@ -1,0 +1,53 @@
+//! A replica comes back to a cluster whose disks are all as busy as they can be.
+
+use synod_engine::metrics;
+use synod_simulator::checker::Violation;
+use synod_simulator::swarm::{ClientPlan, Plan};
+use synod_simulator::world::World;
+
+use crate::scenario::*;
+
+/// How many milliseconds nothing is chosen if the leader dies ten seconds after a follower has come back.
+fn gap_ms(seed: u64, throttle_percent: u64) -> Result<u64, Violation> {
+    let mut plan = Plan::calm(3, seed);
+    plan.limits.throttle_percent = throttle_percent;
+    plan.limits.intake_bytes_max = 256 << 10;
+    let mut world = World::new(plan);
+    for index in 0..16 {
+        world.add_client(ClientPlan {
+            window: 8,
+            run: 8,
+            value_bytes: 1_500,
+            keys: 5,
+            think_ns: MS,
+            retry_after_ns: 2_000 * MS,
+        });
+        world.clients[index].left = u64::MAX / 2;
+    }
+    let first = leader(&mut world)?;
+    for replica in world.replicas() {
+        world.limp(replica, 500);
+    }
+    let away = followers(&world, first)[0];
+    world.run_ms(500)?;
+    world.pause(away, world.now + 3_000 * MS);
+    world.run_ms(13_000)?;
+    assert_eq!(world.serving(), Some(first), "seed {seed}");
+    assert_eq!(total(&world, metrics::THROTTLED_FOR), 0, "seed {seed}");
+    world.crash(first);
+    let since = world.now;
+    world.run_until(20_000, "a leader", |world| world.serving().is_some())?;
+    Ok((world.now - since) / MS)
+}
+
+#[test]
+fn only_with_throttling_is_a_replica_ready_for_the_next_failure() {
+    with_seeds(3, |seed| {
+        let (with, without) = (gap_ms(seed, 50)?, gap_ms(seed, 0)?);
+        assert!(
+            with < 1_000 && without > 2_000,
+            "seed {seed}: {with} ms with throttling, {without} ms without"
+        );
+        Ok(())
+    });
+}
