@@ -113,6 +113,8 @@ pub struct Tuning {
     pub gather_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub linger_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub throttle_percent: Option<u64>,
 }
 
 impl Tuning {

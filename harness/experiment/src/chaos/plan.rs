@@ -55,6 +55,7 @@ impl ChaosPlan {
                 fragments: None,
                 thrift_us: None,
                 gather_us: None,
+                throttle_percent: None,
                 linger_us: None,
             },
             // Each client has one operation at a time.

@@ -87,6 +87,7 @@ impl Plan {
             limits: LimitsTable {
                 snapshot_distance_bytes: self.snapshot_distance_bytes,
                 cache_bytes_max: self.tuning.cache_bytes_max,
+                throttle_percent: self.tuning.throttle_percent,
                 clients_max: self.clients_max(),
                 ..self.limits_for_payload()
             },

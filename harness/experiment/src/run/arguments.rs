@@ -124,6 +124,9 @@ pub struct RunArguments {
     /// Propose the first requests of a burst at once, instead of waiting up to 250 microseconds for the rest
     #[arg(long)]
     pub no_gathering: bool,
+    /// Keep full speed even if a replica that was away does not catch up then, instead of halving it until it has
+    #[arg(long)]
+    pub no_throttling: bool,
     /// Let replicas poll instead of sleeping while commands keep coming. Each takes up to a whole core, so this lowers latency only
     /// where cores are to spare
     #[arg(long)]
@@ -207,6 +210,7 @@ impl RunArguments {
             ("--no-fragments", self.no_fragments),
             ("--no-thrift", self.no_thrift),
             ("--no-gathering", self.no_gathering),
+            ("--no-throttling", self.no_throttling),
             ("--busy-poll", self.busy_poll),
             ("--mtu", self.mtu.is_some()),
             ("--segment-mib", self.segment_mib.is_some()),
@@ -241,6 +245,7 @@ impl RunArguments {
                 thrift_us: self.no_thrift.then_some(0),
                 gather_us: self.no_gathering.then_some(0),
                 linger_us: self.linger,
+                throttle_percent: self.no_throttling.then_some(0),
                 busy_poll: self.busy_poll.then_some(true),
                 ..Tuning::default()
             },
