@@ -4,6 +4,7 @@
 mod checkers;
 mod client;
 mod consensus;
+mod delays;
 mod held;
 mod leases;
 mod offers;
@@ -179,6 +180,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         orders::BUGS,
         offers::BUGS,
         reads::BUGS,
+        delays::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }
