@@ -12,6 +12,7 @@ ratios with its standard error: a ratio within two errors of 1 shows nothing. Th
 With --slices, the runs of a pair are made at the same time, and their loads take turns every 70 ms. That shows much smaller
 differences. It is for closed loops without faults, and only its ratios count: each load is stopped half of the time, so it has half
 the throughput and no meaningful p99. Such a run has failed only if a command has, or if the check of the logs finds something.
+Both builds share any quota of CPU time that the machine has, so confirm a gain in throughput without --slices.
 
 Needs Python 3.8 and nothing else. Exit code 1: a run failed.
 """

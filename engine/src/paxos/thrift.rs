@@ -5,20 +5,13 @@
 //! egalitarian parliaments", SOSP 2013, section 6.2). Here the others are merely asked later, so they stay ready to step in. They are
 //! asked early when a value takes longer than usual (Dean, Barroso, "The tail at scale", CACM 2013, on hedged requests).
 //!
-//! Long values gain little by being sent together. The others get each of them halfway through its slot, while the leader has nothing to do.
-//!
 //! Nothing about safety depends on this: a value that is withheld is a message that is delayed.
 
 use crate::config::Timers;
-use crate::flow::LONG_VALUE_BYTES;
 use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
 
 /// To send more than this together saves next to nothing.
 const WITHHELD_BYTES_MAX: usize = 256 << 10;
-/// Long values are withheld only while they have less than this together. More keep links and disks busy anyway.
-const STAGGERED_BYTES_MAX: usize = 512 << 10;
-/// All followers compete for a long value once in so many intervals.
-const CONTEST_INTERVALS: u64 = 8;
 /// A value is overdue when it has taken this many times as long as usual.
 const OVERDUE_TIMES: u64 = 2;
 /// The usual time moves by this part of its difference from each new one.
@@ -34,8 +27,6 @@ pub struct Thrift {
     /// Everybody may be sent the slots up to this one.
     released: Slot,
     released_at: Time,
-    /// When a value last went to everybody at once.
-    contested_at: Time,
     withheld: Option<Withheld>,
     /// From the proposal of a value until it is chosen.
     usual_ns: u64,
@@ -45,8 +36,6 @@ pub struct Thrift {
 struct Withheld {
     through: Slot,
     bytes: usize,
-    /// When the first long value among them was proposed.
-    long_at: Option<Time>,
 }
 
 /// When what is withheld has to leave.
@@ -54,11 +43,8 @@ struct Withheld {
 pub struct ReleaseTime {
     /// It leaves in the first turn from this time on.
     pub due: Time,
-    /// There has to be a turn by this time. A deadline before the kernel's next tick would make each sleep set a hardware timer twice,
-    /// which only a long value is worth.
+    /// There has to be a turn by this time. A deadline before the kernel's next tick would make each sleep set a hardware timer twice.
     pub deadline: Time,
-    /// It leaves then because something has taken too long, and not because it is long.
-    pub is_timeout: bool,
 }
 
 impl Thrift {
@@ -70,7 +56,6 @@ impl Thrift {
             prompt: None,
             released: Slot::ZERO,
             released_at: now,
-            contested_at: now,
             withheld: None,
             usual_ns: 0,
         })
@@ -84,22 +69,13 @@ impl Thrift {
     /// What was withheld leaves together with a new value, if it is time. So all followers compete for that value, and a
     /// faster one takes the place of a slower one. A value that follows a pause is never withheld.
     pub fn on_proposed(&mut self, now: Time, slot: Slot, bytes: usize) {
-        let is_long = bytes >= LONG_VALUE_BYTES;
-        let long_at = self.withheld.and_then(|withheld| withheld.long_at);
         let bytes = bytes + self.withheld.map_or(0, |withheld| withheld.bytes);
         self.withheld = Some(Withheld {
             through: slot,
             bytes,
-            long_at: long_at.or(is_long.then_some(now)),
         });
-        let bytes_max = match is_long || long_at.is_some() {
-            true => STAGGERED_BYTES_MAX,
-            false => WITHHELD_BYTES_MAX,
-        };
-        let is_time = now.since(self.released_at) >= self.interval_ns
-            || is_long && now.since(self.contested_at) >= CONTEST_INTERVALS * self.interval_ns;
-        if self.prompt.is_none() || is_time || bytes >= bytes_max {
-            self.contested_at = now;
+        let is_time = now.since(self.released_at) >= self.interval_ns;
+        if self.prompt.is_none() || is_time || bytes >= WITHHELD_BYTES_MAX {
             self.release(now);
         }
     }
@@ -135,17 +111,14 @@ impl Thrift {
         &self,
         mut open: impl Iterator<Item = (Slot, Time)>,
     ) -> Option<ReleaseTime> {
-        let long_at = self.withheld?.long_at;
+        self.withheld?;
         let latest = self.released_at.plus(2 * self.interval_ns);
         let oldest = open.find(|(slot, _)| *slot > self.released);
         let after = |ns| oldest.map_or(latest, |(_, at)| at.plus(ns).min(latest));
         let overdue_ns = OVERDUE_TIMES * self.usual_ns;
-        let overdue_at = after(overdue_ns);
-        let halfway = long_at.map_or(Time(u64::MAX), |at| at.plus(self.usual_ns / 2));
         Some(ReleaseTime {
-            due: overdue_at.min(halfway),
-            deadline: after(overdue_ns.max(self.interval_ns)).min(halfway),
-            is_timeout: overdue_at < halfway,
+            due: after(overdue_ns),
+            deadline: after(overdue_ns.max(self.interval_ns)),
         })
     }
 }

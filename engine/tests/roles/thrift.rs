@@ -39,19 +39,6 @@ fn propose(one: &mut One, at_us: u64) -> Vec<(u8, u64)> {
     values(one.step(Input::Entry(request(10).into())))
 }
 
-/// A single command, which no batch can divide.
-fn propose_kib(one: &mut One, at_us: u64, kib: u32) -> Vec<(u8, u64)> {
-    let bytes = kib << 10;
-    let commands = [&bytes.to_le_bytes()[..], &vec![0; bytes as usize]].concat();
-    let long = Request {
-        count: 1,
-        commands: commands.into(),
-        ..request(0)
-    };
-    one.now = at_us * US;
-    values(one.step(Input::Entry(long.into())))
-}
-
 fn accept(one: &mut One, at_us: u64, (from, own): (u8, Ballot), slot: u64) -> Vec<(u8, u64)> {
     one.now = at_us * US;
     values(one.receive(from, accepted(own, slot)))
@@ -132,40 +119,21 @@ fn nothing_is_withheld_while_the_disk_of_the_leader_is_the_slowest() {
 #[test]
 fn only_so_many_bytes_are_withheld() {
     let (mut one, own) = thrifty(500);
+    const BYTES: u32 = 60 << 10;
+    let long = Request {
+        count: 1,
+        commands: [&BYTES.to_le_bytes()[..], &[0; BYTES as usize]]
+            .concat()
+            .into(),
+        ..request(0)
+    };
     let mut sent = Vec::new();
     for slot in 3..=7 {
-        sent.push(propose_kib(&mut one, 500, 60).contains(&(3, 3)));
+        let of_slot = values(one.step(Input::Entry(long.clone().into())));
+        sent.push(of_slot.contains(&(3, 3)));
         one.receive(2, accepted(own, slot));
     }
     assert_eq!(sent, [false, false, false, false, true]);
-}
-
-#[test]
-fn a_long_value_goes_to_the_other_follower_halfway_through_its_slot() {
-    for kib in [128, 500] {
-        let (mut one, own) = thrifty(500);
-        propose(&mut one, 500);
-        accept(&mut one, 1_000, (2, own), 3);
-        assert_eq!(propose_kib(&mut one, 1_000, kib), [(2, 4)]);
-        assert_eq!(wait(&mut one), (1_250, vec![(3, 3), (3, 4)]));
-        assert_eq!(one.count(metrics::THRIFT_TIMEOUTS), 0);
-    }
-    let (mut one, _) = thrifty(500);
-    assert_eq!(propose_kib(&mut one, 1_000, 512), [(2, 3), (3, 3)]);
-}
-
-#[test]
-fn all_followers_compete_for_a_long_value_now_and_then() {
-    let (mut one, own) = thrifty(500);
-    let contests = (1..=70).filter(|ms| {
-        let (at_us, slot) = (ms * 1_000, ms + 2);
-        let is_contest = propose_kib(&mut one, at_us, 128).contains(&(3, slot));
-        for follower in [2, 3] {
-            accept(&mut one, at_us + 500, (follower, own), slot);
-        }
-        is_contest
-    });
-    assert_eq!(contests.collect::<Vec<u64>>(), [32, 64]);
 }
 
 #[test]

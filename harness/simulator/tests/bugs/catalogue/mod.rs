@@ -4,7 +4,6 @@
 mod checkers;
 mod client;
 mod consensus;
-mod delays;
 mod held;
 mod leases;
 mod offers;
@@ -18,6 +17,7 @@ mod savings;
 mod sessions;
 mod snapshots;
 mod storage;
+mod throttle;
 mod transfer;
 mod transport;
 mod voters;
@@ -180,7 +180,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         orders::BUGS,
         offers::BUGS,
         reads::BUGS,
-        delays::BUGS,
+        throttle::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }

@@ -44,7 +44,7 @@ pub const BUGS: &[Bug] = &[
         "any amount is withheld",
         "only the time ends it",
         ("synod-engine", "only_so_many_bytes_are_withheld"),
-        &[edit(THRIFT, "|| «bytes >= bytes_max»", "false")],
+        &[edit(THRIFT, "|| «bytes >= WITHHELD_BYTES_MAX»", "false")],
     ),
     Bug::tested(
         "a light load waits for more",

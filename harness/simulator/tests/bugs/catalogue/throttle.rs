@@ -1,34 +1,11 @@
-//! Values that a leader delays on purpose: long ones for followers that no quorum needs, and all of them while a replica catches up.
+//! A leader that slows down while a replica catches up.
 
 use super::{Bug, edit};
 
-const THRIFT: &str = "engine/src/paxos/thrift.rs";
 const THROTTLE: &str = "engine/src/paxos/throttle.rs";
 const LAGGARD: &str = "engine/src/paxos/throttle/laggard.rs";
 
 pub const BUGS: &[Bug] = &[
-    Bug::tested(
-        "long values wait like short ones",
-        "the leader is not woken halfway through their slot",
-        (
-            "synod-engine",
-            "a_long_value_goes_to_the_other_follower_halfway_through_its_slot",
-        ),
-        &[edit(
-            THRIFT,
-            "after(overdue_ns.max(self.interval_ns)).min(«halfway»)",
-            "latest",
-        )],
-    ),
-    Bug::tested(
-        "a slow follower keeps its place for long values",
-        "the other one always gets them later",
-        (
-            "synod-engine",
-            "all_followers_compete_for_a_long_value_now_and_then",
-        ),
-        &[edit(THRIFT, "|| «is_long» && now", "false")],
-    ),
     Bug::tested(
         "a slow follower sets the pace",
         "the leader slows down for one that was never away",
