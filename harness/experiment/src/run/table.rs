@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use synod_engine::metrics::{LONGEST_PERSIST_US, Metric, QUERIES_DEFERRED, QUERIES_EARLY};
+use synod_engine::metrics::{
+    LONGEST_PERSIST_US, Metric, QUERIES_DEFERRED, QUERIES_EARLY, THROTTLES,
+};
 use synod_node::choices::Acknowledgement;
 use synod_node::metrics::LONGEST_TURN_US;
 use synod_node::turn_watch::longest_part;
@@ -221,7 +223,17 @@ fn cost_rows(rows: &mut Rows, result: &RunResult) {
     }
     rows.row("elections", &result.elections.to_string());
     early_row(rows, result);
+    throttle_row(rows, &result.replica_counters);
     rows.blank();
+}
+
+/// Without it, the throughput would seem to have dropped for no reason.
+fn throttle_row(rows: &mut Rows, counters: &BTreeMap<String, u64>) {
+    if let Some(&times @ 1..) = counters.get(THROTTLES.name) {
+        let times = counted(times, "time");
+        let text = format!("{times}, so that a replica could catch up; see --no-throttling");
+        rows.row("throttled", &text);
+    }
 }
 
 /// What became of reads that came to a new leader while the one before it could have a lease.
@@ -403,5 +415,21 @@ fn turn_row(rows: &mut Rows, gauges: &BTreeMap<u8, BTreeMap<String, u64>>) {
         let (whole, micros) = (time(whole as f64), time(micros as f64));
         let text = format!("{whole}, of which {micros} for `{part}`");
         rows.row("longest turn", &text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn throttling_is_mentioned_only_if_it_has_happened() {
+        let [never, twice] = [0, 2].map(|times| {
+            let mut rows = Rows::default();
+            throttle_row(&mut rows, &[(THROTTLES.name.to_owned(), times)].into());
+            rows.text
+        });
+        assert_eq!(never, "");
+        assert!(twice.contains("2 times, so that a replica"), "{twice}");
     }
 }
