@@ -125,8 +125,8 @@ def kills(runs, load=("--rate", 5000)):
 def second_kill(runs):
     """The first leader is back a second after its SIGKILL. When the second one is killed, a quorum needs it."""
     load = ["--state-machine", "kv", "--reads", 0, "--payload", 1024, "--outstanding", 4096]
-    load += ["--fault", "kill leader at 1s", "--fault", "kill leader at 16s"]
-    ways = [functools.partial(runs.run, flags, seconds=22, warmup=1) for flags in (load, [*load, "--no-throttling"])]
+    load += ["--fault", "kill leader at 1s", "--fault", "kill leader at 21s"]
+    ways = [functools.partial(runs.run, flags, seconds=27, warmup=1) for flags in (load, [*load, "--no-throttling"])]
     figures = {}
     for name, results in zip(("throttled", "--no-throttling"), runs.in_turns(ways)):
         figures[f"{name}: second gap, ms"] = summary(result["faults"][1]["gap_ms"] for result in results)
@@ -299,7 +299,7 @@ ROWS = [
     ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),
-    ("second-kill", "loopback, two kills at the peak, a state of 100 MB", 7, second_kill),
+    ("second-kill", "loopback, two kills at the peak, a state of 100 MB", 8, second_kill),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
     ("calm", "loopback, no reason to elect anybody", 14, calm),
     ("reads", "loopback, reads without the log", 6, reads),
