@@ -37,6 +37,7 @@ const RARE: &[&str] = &[
     "forgotten-for-good",
     "former-life-heard",
     "storm-served",
+    "throttled",
 ];
 
 fn bounds(replicas: &[u8], faults: FaultSet) -> Bounds {
