@@ -272,6 +272,11 @@ pub trait StateMachine {
     /// Memory held for the current snapshot: overwritten data that has not been written to it yet.
     fn snapshot_bytes(&self) -> usize;
 
+    /// The current snapshot will be abandoned if [`StateMachine::snapshot_bytes`] exceeds `bytes_max` before its next piece. So what is
+    /// overwritten beyond that need only be counted ([`crate::snapshot::SnapshotWalk::limit`]). By default this does nothing, and
+    /// one turn may copy the whole state.
+    fn limit_snapshot(&mut self, _bytes_max: usize) {}
+
     /// Abandons the current snapshot, if any.
     fn end_snapshot(&mut self);
 

@@ -68,6 +68,9 @@ struct Walk<I> {
     items: I,
     saved: VecDeque<BytesMut>,
     saved_bytes: usize,
+    saved_bytes_max: usize,
+    /// An item was not saved because of that limit.
+    is_incomplete: bool,
 }
 
 impl Stamp {
@@ -110,13 +113,24 @@ impl<I> SnapshotWalk<I> {
         let Some(walk) = &mut self.walk else {
             return;
         };
+        walk.saved_bytes += bytes;
+        if walk.saved_bytes > walk.saved_bytes_max {
+            walk.is_incomplete = true;
+            return;
+        }
         let is_full = |part: &BytesMut| part.len() + bytes > part.capacity();
         if walk.saved.back().is_none_or(is_full) {
             let part = BytesMut::with_capacity(self.part_bytes.max(bytes));
             walk.saved.push_back(part);
         }
         write(walk.saved.back_mut().expect("one was just added"));
-        walk.saved_bytes += bytes;
+    }
+
+    /// Once the saved items of the current snapshot exceed `bytes_max`, they are only counted. It then has to be abandoned.
+    pub fn limit(&mut self, bytes_max: usize) {
+        if let Some(walk) = &mut self.walk {
+            walk.saved_bytes_max = bytes_max;
+        }
     }
 
     /// Size of the saved items that have not been written yet.
@@ -138,12 +152,17 @@ impl<I: Iterator> SnapshotWalk<I> {
             items,
             saved: VecDeque::new(),
             saved_bytes: 0,
+            saved_bytes_max: usize::MAX,
+            is_incomplete: false,
         });
     }
 
     /// Appends the next items to `out`, about `bytes_max` bytes but only whole items. Returns whether there are more.
     ///
     /// `write` appends one item, unless [`Stamp::renew`] says that the walk is done with it.
+    ///
+    /// # Panics
+    /// If the saved items have exceeded their [limit](SnapshotWalk::limit).
     pub fn step(
         &mut self,
         bytes_max: usize,
@@ -153,6 +172,7 @@ impl<I: Iterator> SnapshotWalk<I> {
         let Some(walk) = &mut self.walk else {
             return false;
         };
+        assert!(!walk.is_incomplete, "a snapshot goes on beyond its limit");
         let start = out.len();
         while out.len() - start < bytes_max {
             if let Some(part) = walk.saved.pop_front() {
@@ -166,5 +186,30 @@ impl<I: Iterator> SnapshotWalk<I> {
             }
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "beyond its limit")]
+    fn a_snapshot_that_lacks_an_item_is_never_finished() {
+        let mut walk = SnapshotWalk::new(0);
+        walk.begin(0..2);
+        walk.limit(7);
+        walk.save(8, |_| unreachable!("there is no room for it"));
+        walk.step(100, &mut BytesMut::new(), |_, _, _| {});
+    }
+
+    #[test]
+    fn what_just_fits_the_limit_is_saved() {
+        let (mut walk, mut out) = (SnapshotWalk::new(0), BytesMut::new());
+        walk.begin(0..1);
+        walk.limit(3);
+        walk.save(3, |out| out.put_slice(b"old"));
+        assert!(!walk.step(100, &mut out, |_, _, _| {}));
+        assert_eq!(&out[..], b"old");
     }
 }

@@ -340,6 +340,11 @@ impl StateMachine for KvMachine {
         self.values.saved_bytes() + self.deadlines.snapshot_bytes()
     }
 
+    fn limit_snapshot(&mut self, bytes_max: usize) {
+        self.values.limit_walk(bytes_max);
+        self.deadlines.limit_snapshot(bytes_max);
+    }
+
     fn end_snapshot(&mut self) {
         self.snapshot_hash = None;
         self.values.end_walk();

@@ -22,6 +22,11 @@ impl Sessions {
         self.walk.begin(ids.into_iter().rev());
     }
 
+    /// See [`crate::seams::StateMachine::limit_snapshot`].
+    pub fn limit_snapshot(&mut self, bytes_max: usize) {
+        self.walk.limit(bytes_max);
+    }
+
     /// Abandons the current snapshot, if any.
     pub fn end_snapshot(&mut self) {
         self.walk.end();

@@ -79,6 +79,11 @@ impl SnapshotWriter {
         if kept_bytes(state) > limits.snapshot_kept_bytes_max {
             return WriteProgress::OverLimit;
         }
+        // A few commands can overwrite gigabytes before the next step.
+        state
+            .sessions
+            .limit_snapshot(limits.snapshot_kept_bytes_max);
+        state.machine.limit_snapshot(limits.snapshot_kept_bytes_max);
         if store.backlog() >= limits.snapshot_backlog_bytes_max {
             return WriteProgress::More;
         }

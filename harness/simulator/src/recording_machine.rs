@@ -97,6 +97,10 @@ impl StateMachine for RecordingMachine {
         self.machine.snapshot_bytes()
     }
 
+    fn limit_snapshot(&mut self, bytes_max: usize) {
+        self.machine.limit_snapshot(bytes_max);
+    }
+
     fn end_snapshot(&mut self) {
         self.machine.end_snapshot();
     }

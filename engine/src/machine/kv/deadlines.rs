@@ -107,6 +107,10 @@ impl Deadlines {
         self.ends.saved_bytes()
     }
 
+    pub fn limit_snapshot(&mut self, bytes_max: usize) {
+        self.ends.limit_walk(bytes_max);
+    }
+
     pub fn end_snapshot(&mut self) {
         self.snapshot_now = None;
         self.ends.end_walk();

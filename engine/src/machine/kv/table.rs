@@ -190,6 +190,10 @@ impl Table {
         self.walk.begin(0..self.places.len());
     }
 
+    pub fn limit_walk(&mut self, bytes_max: usize) {
+        self.walk.limit(bytes_max);
+    }
+
     pub fn end_walk(&mut self) {
         self.walk.end();
     }
