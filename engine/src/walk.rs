@@ -4,6 +4,9 @@ use std::collections::VecDeque;
 
 use bytes::{BufMut, BytesMut};
 
+/// However long a step may be, it visits no more items than this, which takes a few milliseconds.
+const VISITS_MAX: usize = 1 << 17;
+
 /// Writes a snapshot of a collection in steps, between which its items may change.
 ///
 /// [`SnapshotWalk::begin`] determines the contents of the snapshot without visiting any item. Each
@@ -174,7 +177,11 @@ impl<I: Iterator> SnapshotWalk<I> {
         };
         assert!(!walk.is_incomplete, "a snapshot goes on beyond its limit");
         let start = out.len();
-        while out.len() - start < bytes_max {
+        // An item that adds nothing takes time as well, and there may be millions in a row. So it counts as a byte.
+        for _ in 0..bytes_max.min(VISITS_MAX) {
+            if out.len() - start >= bytes_max {
+                break;
+            }
             if let Some(part) = walk.saved.pop_front() {
                 walk.saved_bytes -= part.len();
                 out.put_slice(&part);
@@ -211,5 +218,15 @@ mod tests {
         walk.save(3, |out| out.put_slice(b"old"));
         assert!(!walk.step(100, &mut out, |_, _, _| {}));
         assert_eq!(&out[..], b"old");
+    }
+
+    #[test]
+    fn a_step_ends_although_its_items_add_nothing() {
+        let (mut walk, mut visited) = (SnapshotWalk::new(0), 0);
+        walk.begin(0..1_000_000);
+        assert!(walk.step(100, &mut BytesMut::new(), |_, _, _| visited += 1));
+        assert_eq!(visited, 100);
+        assert!(walk.step(usize::MAX, &mut BytesMut::new(), |_, _, _| visited += 1));
+        assert_eq!(visited, 100 + VISITS_MAX);
     }
 }
