@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 
 use crate::entry::Entry;
-use crate::message::Value;
+use crate::message::{MEMORY_PER_BYTE_MAX, Value};
 use crate::turns::Turns;
 use crate::wire::DecodeError;
 use crate::wire::client::Request;
@@ -108,12 +108,26 @@ impl Batcher {
             }
             if end > self.batch_bytes_max {
                 // A long command has a batch of its own.
-                self.closed.push_back(self.open.split().freeze());
+                self.seal();
             }
             let next = self.turns.next().expect("it has a length");
             self.append(&next);
         }
-        self.closed.push_back(self.open.split().freeze());
+        self.seal();
+    }
+
+    /// A short batch after a long one moves out of its buffer, since windows and the cache count only its length.
+    fn seal(&mut self) {
+        let length_min = self.open.capacity() / MEMORY_PER_BYTE_MAX;
+        if self.open.len() >= length_min {
+            return self.closed.push_back(self.open.split().freeze());
+        }
+        self.closed.push_back(Bytes::copy_from_slice(&self.open));
+        self.open.clear();
+        // Otherwise every batch would be copied from now on.
+        if self.recent_bytes < length_min {
+            self.open = BytesMut::new();
+        }
     }
 
     /// The next batch: the oldest full one, or else whatever has gathered so far.

@@ -7,11 +7,13 @@ use crate::ids::{Ballot, Incarnation, ReplicaSet, Slot};
 /// The encoded entries of one slot (see [`crate::batch`]). An empty value is a no-op.
 pub type Value = Bytes;
 
-/// Values smaller than this are copied out of the network buffers.
-const PINNING_BYTES_MIN: usize = 16 << 10;
+/// A value may lie in a buffer of up to this many times its length. Limits count its length, and the memory budget its buffer.
+pub(crate) const MEMORY_PER_BYTE_MAX: usize = 4;
+/// Values smaller than this are copied out of the network buffers, which have 64 KiB.
+const PINNING_BYTES_MIN: usize = (64 << 10) / MEMORY_PER_BYTE_MAX;
 
-/// A small value must not keep a whole network buffer alive that is many times its size. A large value that spans
-/// several packets already has its own buffer.
+/// A small value must not keep a whole network buffer alive that is many times its size. Only for values of peers: after a loss
+/// a buffer may be much longer, and a client could fill the rest with frames that nobody counts.
 pub(crate) fn unpinned(value: Value) -> Value {
     if value.len() < PINNING_BYTES_MIN {
         Value::copy_from_slice(&value)

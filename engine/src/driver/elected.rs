@@ -3,9 +3,10 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+
 use super::Driver;
 use crate::ids::{Ballot, ClientId, CommandNumber, SessionId, Time};
-use crate::message::unpinned;
 use crate::queries::OpenParts;
 use crate::seams::{Network, SnapshotStore, StateMachine, Wal};
 use crate::wire::client::{ClientMessage, REQUEST_HEADER_BYTES, Request};
@@ -39,7 +40,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         let message = match message {
             ClientMessage::Request(request) => ClientMessage::Request(Request {
-                commands: unpinned(request.commands),
+                // They would keep the whole buffer in which they came.
+                commands: Bytes::copy_from_slice(&request.commands),
                 ..request
             }),
             other => other,

@@ -1,8 +1,9 @@
 //! Queries from clients: taken in, and answered once what they wait for has come ([`crate::queries`]).
 
+use bytes::Bytes;
+
 use super::Driver;
 use crate::ids::{ClientId, Time};
-use crate::message::unpinned;
 use crate::queries::{Following, Wait};
 use crate::replica::Input;
 use crate::seams::{Network, SnapshotStore, StateMachine, Wal};
@@ -23,7 +24,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         };
         let mode = queries.mode;
         let queries = Queries {
-            queries: unpinned(queries.queries),
+            // They would keep the whole buffer in which they came.
+            queries: Bytes::copy_from_slice(&queries.queries),
             ..queries
         };
         if mode == ReadMode::Lease && wait == Wait::Nothing {
