@@ -5,7 +5,7 @@ use crate::checked_values::CHECKED_BYTES_MAX;
 use crate::config::{Config, READS_WAITING_MAX, SNAPSHOT_PARTS_AHEAD, unsynced_with_promises_max};
 use crate::message::SNAPSHOT_PART_BYTES_MAX;
 use crate::paxos::cache::CACHE_SLOTS_MAX;
-use crate::queries::{QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES};
+use crate::queries::{QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES, QUERY_QUEUES_BYTES_MAX};
 use crate::sessions::{REPLY_BYTES_MAX, SESSION_REPLY_BYTES_MAX, SESSIONS_MAX};
 use crate::snapshot::READING_MAX;
 use crate::wire::client::LENGTH_BYTES;
@@ -40,7 +40,10 @@ pub fn memory_budget(config: &Config) -> Vec<(&'static str, u64)> {
         ),
         ("session_table", SESSIONS_MAX as u64 * SESSION_BYTES),
         ("reply_bytes_max", REPLY_BYTES_MAX as u64),
-        ("queries_waiting", (QUERIES_WAITING_BYTES_MAX + run) as u64),
+        (
+            "queries_waiting",
+            (QUERIES_WAITING_BYTES_MAX + run + QUERY_QUEUES_BYTES_MAX) as u64,
+        ),
         ("fetches_waiting", READS_WAITING_MAX as u64 * fetch),
         (
             "fetches_under_way",

@@ -26,6 +26,11 @@ pub use open_parts::OpenParts;
 pub const QUERIES_WAITING_BYTES_MAX: usize = 16 << 20;
 /// What each query costs in addition to its length, so that the limit also bounds their number.
 pub const QUERY_COST_BYTES: usize = 32;
+/// The least that a run costs. It has an entry in a queue, and each of the queues keeps the room that it once needed.
+const RUN_COST_BYTES_MIN: usize = 256;
+/// The memory of the four queues themselves.
+pub(crate) const QUERY_QUEUES_BYTES_MAX: usize =
+    4 * (QUERIES_WAITING_BYTES_MAX / RUN_COST_BYTES_MIN) * size_of::<(Following, Run)>();
 /// Queries answered in one turn, which takes about a millisecond. The others wait for the next one, and heartbeats leave in
 /// between.
 pub const QUERIES_PER_TURN_MAX: u32 = 8_192;
@@ -119,6 +124,7 @@ impl QueryQueue {
             return Err(self.refuse(&queries, Reason::Busy { retry_after_us }));
         }
         let bytes = queries.queries.len() + queries.count as usize * QUERY_COST_BYTES;
+        let bytes = bytes.max(RUN_COST_BYTES_MIN);
         self.bytes += bytes;
         let run = Run {
             client,
