@@ -247,6 +247,8 @@ impl Config {
 
 /// Reads waiting for the WAL's reader, at most.
 pub(crate) const READS_WAITING_MAX: usize = 16;
+/// Once this many fetches have been answered in a turn, further ones are ignored. By default, all peers of the largest cluster have fewer under way.
+pub(crate) const FETCHES_PER_TURN_MAX: usize = 64;
 
 /// Replicas compare their states at every multiple of this many slots.
 pub const STATE_HASH_SLOTS: u64 = 1_024;

@@ -22,6 +22,13 @@ pub(crate) fn unpinned(value: Value) -> Value {
     }
 }
 
+/// Slots above the sender's commit index in one Promise. This is more than two of the widest windows, because each
+/// leader that fails to get established adds a no-op to what it recovered.
+pub const PROMISE_SLOTS_MAX: u64 = 1 << 18;
+
+/// Slots in one answer to a Fetch: more than any replica keeps in memory.
+pub const CHOSEN_SLOTS_MAX: usize = 1 << 18;
+
 /// A message from one replica to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {

@@ -18,6 +18,8 @@ pub struct Output {
     pub chosen: Vec<(Slot, Value)>,
     /// Reads of chosen values that only the WAL still holds.
     pub reads: Vec<ReadForPeer>,
+    /// How many of the messages answer a Fetch.
+    pub fetches_answered: usize,
     /// Whether a snapshot should begin as soon as the store is not writing another one.
     pub snapshot_due: bool,
     /// Parts of complete snapshots to send to peers.
@@ -166,6 +168,7 @@ impl Output {
         self.backlog_from = None;
         self.chosen.clear();
         self.reads.clear();
+        self.fetches_answered = 0;
         self.parts.clear();
         self.incoming.clear();
         self.hashes.clear();

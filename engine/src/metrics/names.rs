@@ -182,6 +182,8 @@ crate::define_metrics! {
     FETCHES_SENT: Counter, Messages;
     /// Requests for chosen slots that this replica accepted from its peers.
     FETCHES_SERVED: Counter, Messages;
+    /// Requests for chosen slots that were ignored, because too many had been answered in the same turn.
+    FETCHES_DROPPED: Counter, Messages;
     /// Chosen slots that came from a peer.
     SLOTS_FETCHED: Counter, Slots;
     /// Slots that this replica lost and has to obtain from its peers before it votes again.

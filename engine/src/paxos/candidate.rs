@@ -7,8 +7,7 @@ use crate::config::Timers;
 use crate::entry::Readmission;
 use crate::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot, Time};
 use crate::members::Members;
-use crate::message::{Confirmation, Promise, Value};
-use crate::paxos::validation::PROMISE_SLOTS_MAX;
+use crate::message::{Confirmation, PROMISE_SLOTS_MAX, Promise, Value};
 use crate::quorum::Quorums;
 
 /// A proposer in Phase 1, which runs once for all slots above the commit index.

@@ -10,7 +10,7 @@ use crate::wire::slow_transfer_ns;
 /// Slots in the first request, before an answer has shown how many fit into one.
 const SLOTS_FIRST: u64 = 256;
 /// The maximum number of slots in one request.
-const SLOTS_MAX: u64 = 4_096;
+pub(crate) const FETCH_SLOTS_MAX: u64 = 4_096;
 /// An answer has at most so many times the usual time.
 const PATIENCE_TIMES_MAX: u64 = 16;
 
@@ -232,7 +232,7 @@ impl Fetches {
             }
         } else if asked == self.slots && got == asked {
             self.is_measured = true;
-            self.slots = (self.slots * 2).min(SLOTS_MAX);
+            self.slots = (self.slots * 2).min(FETCH_SLOTS_MAX);
         }
         Ok(())
     }

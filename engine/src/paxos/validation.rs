@@ -11,9 +11,9 @@
 use crate::config::Config;
 use crate::ids::{Ballot, REPLICAS_MAX, ReplicaId, Slot};
 use crate::message::{
-    Accept, Accepted, Chosen, Confirmation, Confirmed, Fetch, FetchSnapshot, Heartbeat,
-    HeartbeatRole, Held, Known, Message, Prepare, Promise, ReadIndex, Reject,
-    SNAPSHOT_PART_BYTES_MAX, SnapshotPart, TakeOver, Value,
+    Accept, Accepted, CHOSEN_SLOTS_MAX, Chosen, Confirmation, Confirmed, Fetch, FetchSnapshot,
+    Heartbeat, HeartbeatRole, Held, Known, Message, PROMISE_SLOTS_MAX, Prepare, Promise, ReadIndex,
+    Reject, SNAPSHOT_PART_BYTES_MAX, SnapshotPart, TakeOver, Value,
 };
 use crate::metrics::{self, Metric, Report};
 
@@ -22,13 +22,6 @@ use crate::metrics::{self, Metric, Report};
 /// wrong one there is room for many more. It lies between two powers of two, so that after a flipped bit which passes, an
 /// empty replica still accepts the next rounds.
 pub const ROUNDS_AHEAD_MAX: u64 = 3 << 46;
-
-/// Slots above the sender's commit index in one Promise. This is more than two of the widest windows, because each
-/// leader that fails to get established adds a no-op to what it recovered.
-pub const PROMISE_SLOTS_MAX: u64 = 1 << 18;
-
-/// Slots in one answer to a Fetch: more than any replica keeps in memory.
-pub const CHOSEN_SLOTS_MAX: usize = 1 << 18;
 
 /// What messages are checked against.
 #[derive(Clone, Copy, Debug)]

@@ -39,6 +39,7 @@ pub(super) struct Counters {
     pub(super) leases_awaited: u64,
     pub(super) fetches_sent: u64,
     pub(super) fetches_served: u64,
+    pub(super) fetches_dropped: u64,
     pub(super) slots_fetched: u64,
     pub(super) prepare_below_trim_floor: u64,
     /// Prepares that came while another leader was at work.
@@ -123,6 +124,7 @@ impl Replica {
         report(metrics::NEWCOMERS_REFUSED, own.newcomers_refused);
         report(metrics::FETCHES_SENT, own.fetches_sent);
         report(metrics::FETCHES_SERVED, own.fetches_served);
+        report(metrics::FETCHES_DROPPED, own.fetches_dropped);
         report(metrics::SLOTS_FETCHED, own.slots_fetched);
         report(
             metrics::PREPARE_BELOW_TRIM_FLOOR,

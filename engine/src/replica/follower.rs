@@ -1,11 +1,13 @@
 //! The replica as acceptor and learner, whoever leads.
 
+use crate::config::FETCHES_PER_TURN_MAX;
 use crate::ids::{Ballot, ReplicaId, Slot, Time};
 use crate::message::{
     Accept, Chosen, Fetch, Heartbeat, HeartbeatRole, Message, Prepare, Record, Reject, unpinned,
 };
 use crate::output::{LeaderEnd, Output, ReadForPeer};
 use crate::paxos::acceptor::{AcceptVerdict, AheadLimit, PrepareVerdict};
+use crate::paxos::fetches::FETCH_SLOTS_MAX;
 
 use super::{Replica, Role};
 
@@ -321,6 +323,11 @@ impl Replica {
         if first < self.acceptor.trim_floor() {
             return self.offer_snapshot(now, from, first, out);
         }
+        if out.fetches_answered >= FETCHES_PER_TURN_MAX {
+            // Each is a few bytes, and asks for a megabyte. Its sender will ask again.
+            self.counters.fetches_dropped += 1;
+            return;
+        }
         self.counters.fetches_served += 1;
         if first < self.slots.base() {
             // Only slots that left memory, and are therefore durable. For later slots the WAL may hold an older value
@@ -333,7 +340,9 @@ impl Replica {
             return self.offer_if_far_behind(now, from, first, out);
         }
         let bytes_max = self.config.limits.fetch_bytes_max;
-        let values = self.slots.run(first, through, bytes_max);
+        let last = through.min(Slot(first.0 + FETCH_SLOTS_MAX - 1));
+        let values = self.slots.run(first, last, bytes_max);
+        out.fetches_answered += 1;
         out.send(
             from,
             Message::Chosen(Chosen {

@@ -3,17 +3,20 @@
 //! The fields have a fixed width and the order of the struct, so that decoding takes a few loads and no allocation per
 //! field. The value of an Accept is at the end of its frame, so that one buffer serves every peer.
 
+mod lists;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot};
 use crate::message::{
-    Accept, Accepted, AcceptedValue, Chosen, Confirmation, Confirmed, Fetch, FetchSnapshot,
-    Granted, Heartbeat, HeartbeatRole, Held, Known, Message, Missing, Prepare, Promise, ReadIndex,
-    ReadQuestion, Reject, SnapshotInfo, SnapshotPart, StateHash, TakeOver, Value,
+    Accept, Accepted, Confirmation, Confirmed, Fetch, FetchSnapshot, Heartbeat, HeartbeatRole,
+    Held, Known, Message, Missing, Prepare, ReadIndex, ReadQuestion, Reject, SnapshotInfo,
+    SnapshotPart, StateHash, TakeOver,
 };
 
 use super::frame::{exhausted, take_u8, take_u32, take_u64};
 use super::{DecodeError, FRAME_PREFIX_BYTES, Frame, Lane};
+use lists::{put_chosen, put_promise, take_chosen, take_promise};
 
 /// Large enough for the longest head of fixed length, that of a heartbeat.
 const HEAD_BYTES: usize = 80;
@@ -229,25 +232,6 @@ fn put_progress(
     head.put_u64_le(member_since.0);
 }
 
-fn put_chosen(head: &mut BytesMut, chosen: &Chosen) {
-    head.put_u8(CHOSEN);
-    head.put_u64_le(chosen.from.0);
-    head.put_u32_le(chosen.values.len() as u32);
-    for value in &chosen.values {
-        put_value(head, value);
-    }
-}
-
-fn take_chosen(frame: &mut Bytes) -> Result<Chosen, DecodeError> {
-    let from = take_slot(frame)?;
-    let count = take_u32(frame)?;
-    let mut values = Vec::new();
-    for _ in 0..count {
-        values.push(take_value(frame)?);
-    }
-    Ok(Chosen { from, values })
-}
-
 fn put_prepare(head: &mut BytesMut, prepare: &Prepare) {
     head.put_u8(PREPARE);
     put_ballot(head, prepare.ballot);
@@ -364,50 +348,6 @@ fn take_snapshot(frame: &mut Bytes) -> Result<SnapshotInfo, DecodeError> {
     })
 }
 
-fn put_promise(head: &mut BytesMut, promise: &Promise) {
-    head.put_u8(PROMISE);
-    put_ballot(head, promise.ballot);
-    head.put_u64_le(promise.incarnation.0);
-    head.put_u64_le(promise.commit_index.0);
-    head.put_u64_le(promise.trim_floor.0);
-    head.put_u32_le(promise.accepted.len() as u32);
-    for accepted in &promise.accepted {
-        head.put_u64_le(accepted.slot.0);
-        put_ballot(head, accepted.ballot);
-        put_value(head, &accepted.value);
-    }
-    put_ballot(head, promise.granted.confirmed.ballot);
-    head.put_u64_le(promise.granted.confirmed.number);
-    head.put_u64_le(promise.granted.ago_ns);
-}
-
-fn take_promise(frame: &mut Bytes) -> Result<Promise, DecodeError> {
-    let ballot = take_ballot(frame)?;
-    let incarnation = Incarnation(take_u64(frame)?);
-    let commit_index = take_slot(frame)?;
-    let trim_floor = take_slot(frame)?;
-    let count = take_u32(frame)?;
-    let mut accepted = Vec::new();
-    for _ in 0..count {
-        accepted.push(AcceptedValue {
-            slot: take_slot(frame)?,
-            ballot: take_ballot(frame)?,
-            value: take_value(frame)?,
-        });
-    }
-    Ok(Promise {
-        ballot,
-        incarnation,
-        commit_index,
-        trim_floor,
-        accepted,
-        granted: Granted {
-            confirmed: take_confirmation(frame)?,
-            ago_ns: take_u64(frame)?,
-        },
-    })
-}
-
 fn put_heartbeat(head: &mut BytesMut, heartbeat: &Heartbeat) {
     head.put_u8(HEARTBEAT);
     put_ballot(head, heartbeat.ballot);
@@ -478,19 +418,6 @@ fn take_ballot(frame: &mut Bytes) -> Result<Ballot, DecodeError> {
 
 fn take_slot(frame: &mut Bytes) -> Result<Slot, DecodeError> {
     take_u64(frame).map(Slot)
-}
-
-fn put_value(head: &mut BytesMut, value: &Value) {
-    head.put_u32_le(value.len() as u32);
-    head.put_slice(value);
-}
-
-fn take_value(frame: &mut Bytes) -> Result<Value, DecodeError> {
-    let length = take_u32(frame)? as usize;
-    if frame.len() < length {
-        return Err(DecodeError::Short);
-    }
-    Ok(frame.split_to(length))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::message::{AcceptedValue, Chosen, Granted, Promise, Value};
 
 fn ballot() -> impl Strategy<Value = Ballot> {
     (any::<u64>(), 0u8..16).prop_map(|(round, replica)| Ballot {
