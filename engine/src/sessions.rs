@@ -234,9 +234,9 @@ impl Sessions {
         }
     }
 
-    /// Whether another owner has more sessions than `opener`, and therefore has to make room for it.
-    pub fn has_greedier_than(&self, opener: Owner) -> bool {
-        self.ranks.largest_owner(opener) != opener
+    /// Who has to make room for another session of `opener`: that owner itself, unless another one would still have more.
+    pub fn largest_owner(&self, opener: Owner) -> Owner {
+        self.ranks.largest_owner(opener)
     }
 
     /// Applies the entry at position `index` of a slot.

@@ -17,7 +17,7 @@ pub struct Evictions {
     since: Option<Time>,
     /// Sessions whose eviction was admitted but not yet applied.
     under_way: HashSet<SessionId>,
-    /// How far the sessions were looked through in this turn, by who opens another one.
+    /// How far the sessions of each owner were looked through in this turn.
     searches: HashMap<Owner, Search>,
 }
 
@@ -45,7 +45,8 @@ impl Evictions {
         is_connected: impl Fn(SessionId) -> bool,
     ) -> Option<Rank> {
         let since = *self.since.get_or_insert(now);
-        let search = self.searches.entry(opener).or_default();
+        let largest = sessions.largest_owner(opener);
+        let search = self.searches.entry(largest).or_default();
         let is_away = |session| {
             let left = self.left.get(&session).copied().unwrap_or(since);
             !is_connected(session) && now.since(left) >= ABSENCE_NS
@@ -58,7 +59,7 @@ impl Evictions {
                 break;
             }
         }
-        if chosen.is_none() && sessions.has_greedier_than(opener) {
+        if chosen.is_none() && largest != opener {
             for rank in sessions.candidates(opener, search.any) {
                 search.any = Some(rank);
                 if self.under_way.insert(rank.session) {
@@ -100,5 +101,36 @@ impl Evictions {
             self.left
                 .retain(|session, _| sessions.last(*session).is_some());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::entry::Entry;
+    use crate::ids::Slot;
+    use crate::machine::LogMachine;
+    use crate::state::State;
+
+    #[test]
+    fn a_session_is_looked_at_once_in_a_turn_however_many_owners_want_its_place() {
+        let (mut state, owner) = (State::new(LogMachine::default()), Owner(1));
+        for token in 1..=100 {
+            state.apply(Slot(token), Entry::Open { token, owner }.alone(), |_, _| {});
+        }
+        let (mut evictions, looks) = (Evictions::default(), Cell::new(0));
+        let is_connected = |_| {
+            looks.set(looks.get() + 1);
+            true
+        };
+        let choose =
+            |opener| evictions.choose(Time(0), Owner(opener), &mut state.sessions, is_connected);
+        let chosen: HashSet<_> = (2..12)
+            .filter_map(choose)
+            .map(|rank| rank.session)
+            .collect();
+        assert_eq!((chosen.len(), looks.get()), (10, 100));
     }
 }

@@ -49,6 +49,8 @@ pub struct Ranks {
     ranks: BTreeSet<Rank>,
     /// The number of sessions of each owner that has any. There are only as many owners as certificates.
     owners: BTreeMap<Owner, usize>,
+    /// The same, the owner with the most sessions last.
+    by_count: BTreeSet<(usize, Owner)>,
 }
 
 impl Ranks {
@@ -68,19 +70,27 @@ impl Ranks {
 
     pub fn insert(&mut self, rank: Rank) {
         if self.ranks.insert(rank) {
-            *self.owners.entry(rank.owner).or_insert(0) += 1;
+            self.set_count(rank.owner, self.count(rank.owner) + 1);
         }
     }
 
     pub fn remove(&mut self, rank: Rank) {
-        if !self.ranks.remove(&rank) {
-            return;
+        if self.ranks.remove(&rank) {
+            self.set_count(rank.owner, self.count(rank.owner) - 1);
         }
-        if let Some(count) = self.owners.get_mut(&rank.owner) {
-            *count -= 1;
-            if *count == 0 {
-                self.owners.remove(&rank.owner);
-            }
+    }
+
+    fn count(&self, owner: Owner) -> usize {
+        self.owners.get(&owner).copied().unwrap_or(0)
+    }
+
+    fn set_count(&mut self, owner: Owner, count: usize) {
+        if let Some(before) = self.owners.remove(&owner) {
+            self.by_count.remove(&(before, owner));
+        }
+        if count > 0 {
+            self.owners.insert(owner, count);
+            self.by_count.insert((count, owner));
         }
     }
 
@@ -94,10 +104,8 @@ impl Ranks {
 
     /// The owner with the most sessions if one more were opened for `opener`.
     pub fn largest_owner(&self, opener: Owner) -> Owner {
-        let count = |owner: &Owner| self.owners.get(owner).copied().unwrap_or(0);
-        let most = self.owners.keys().max_by_key(|owner| count(owner));
-        match most {
-            Some(owner) if count(owner) > count(&opener) + 1 => *owner,
+        match self.by_count.last() {
+            Some(&(most, owner)) if most > self.count(opener) + 1 => owner,
             _ => opener,
         }
     }
