@@ -1,7 +1,7 @@
 //! What a new leader does for clients while an earlier one may have a lease: it answers queries that do not depend on what it has
 //! recovered, and keeps everything else until it can take it in ([`crate::paxos::lease`]).
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 
 use bytes::Bytes;
 
@@ -17,6 +17,9 @@ pub(super) struct Elected {
     kept: VecDeque<(ClientId, ClientMessage)>,
     /// Their size. Nothing else has been taken in meanwhile, so the limit is that of the intake.
     kept_bytes: usize,
+    /// The senders that are still connected. Thousands may leave in one turn, so the messages of the others stay until
+    /// all are taken.
+    senders: HashSet<ClientId>,
     /// Of the leader with this ballot.
     open_parts: Option<(Ballot, OpenParts)>,
 }
@@ -47,6 +50,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             other => other,
         };
         self.elected.kept_bytes += bytes;
+        self.elected.senders.insert(client);
         self.elected.kept.push_back((client, message));
     }
 
@@ -58,21 +62,17 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     pub(super) fn take_kept(&mut self, now: Time) {
         if self.can_take_kept() {
             self.elected.kept_bytes = 0;
+            let senders = std::mem::take(&mut self.elected.senders);
             for (client, message) in std::mem::take(&mut self.elected.kept) {
-                self.take_message(now, client, message);
+                if senders.contains(&client) {
+                    self.take_message(now, client, message);
+                }
             }
         }
     }
 
     pub(super) fn forget_kept(&mut self, client: ClientId) {
-        let Elected {
-            kept, kept_bytes, ..
-        } = &mut self.elected;
-        kept.retain(|(of, message)| {
-            let is_kept = *of != client;
-            *kept_bytes -= if is_kept { 0 } else { size_of(message) };
-            is_kept
-        });
+        self.elected.senders.remove(&client);
     }
 
     #[inline(never)]
