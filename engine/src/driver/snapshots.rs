@@ -10,6 +10,7 @@ use crate::seams::{Network, Origin, SnapshotEvent, SnapshotStore, StateMachine, 
 use crate::snapshot::{
     RestoredState, SnapshotReader, SnapshotServer, SnapshotWriter, WriteProgress, kept_bytes,
 };
+use crate::state::State;
 use crate::wire::peer;
 
 use super::Driver;
@@ -30,6 +31,8 @@ pub(super) struct Snapshots<S, M> {
     step_at: Time,
     /// When to poll the store again if nothing else happens.
     wake_at: Option<Time>,
+    /// Frees a state that is no longer needed.
+    dispose: fn(State<M>),
     counters: Counters,
 }
 
@@ -53,7 +56,7 @@ struct Counters {
     unreadable: u64,
 }
 
-impl<S, M> Snapshots<S, M> {
+impl<S, M: StateMachine> Snapshots<S, M> {
     pub(super) fn new(store: S) -> Snapshots<S, M> {
         Snapshots {
             store,
@@ -61,12 +64,21 @@ impl<S, M> Snapshots<S, M> {
             serving: SnapshotServer::default(),
             step_at: Time::default(),
             wake_at: None,
+            dispose: drop,
             counters: Counters::default(),
         }
     }
 
     pub(super) fn wake_at(&self) -> Option<Time> {
         self.wake_at
+    }
+
+    fn end_task(&mut self) {
+        match std::mem::replace(&mut self.task, StoreTask::Idle) {
+            StoreTask::Receive(_, reader) => (self.dispose)(reader.abandon()),
+            StoreTask::Received(_, restored) => (self.dispose)(restored.state),
+            StoreTask::Idle | StoreTask::Write(_) | StoreTask::Written(_) => {}
+        }
     }
 
     fn is_writing(&self) -> bool {
@@ -79,6 +91,12 @@ impl<S, M> Snapshots<S, M> {
 }
 
 impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
+    /// From now on, `dispose` gets each state that a snapshot has replaced, and what an abandoned download has built. Otherwise
+    /// they are dropped within the turn, which takes long if they are large.
+    pub fn dispose_of_states_with(&mut self, dispose: fn(State<M>)) {
+        self.snapshots.dispose = dispose;
+    }
+
     /// Runs first in a turn, to handle what the store has finished. A state received from a peer replaces this
     /// replica's own here, between two turns.
     pub(super) fn take_from_store(&mut self, now: Time) {
@@ -127,13 +145,14 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
 
     fn install(&mut self, now: Time, snapshot: SnapshotInfo, restored: RestoredState<M>) {
         if !self.replica.may_install(snapshot.slot) {
+            (self.snapshots.dispose)(restored.state);
             return self.step(now, Input::DownloadFailed);
         }
         let RestoredState { state, members, .. } = restored;
         let counters = std::mem::take(&mut self.state.sessions.counters);
         let values_malformed = self.state.values_malformed;
         let scratch = std::mem::take(&mut self.state.scratch);
-        self.state = state;
+        (self.snapshots.dispose)(std::mem::replace(&mut self.state, state));
         self.comparison.replaced();
         self.state.scratch = scratch;
         self.state.sessions.counters = counters;
@@ -156,13 +175,13 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             self.stop_writing();
             self.step(now, Input::SnapshotFailed);
         } else {
-            self.snapshots.task = StoreTask::Idle;
+            self.snapshots.end_task();
             self.step(now, Input::DownloadFailed);
         }
     }
 
     fn stop_writing(&mut self) {
-        self.snapshots.task = StoreTask::Idle;
+        self.snapshots.end_task();
         self.state.sessions.end_snapshot();
         self.state.machine.end_snapshot();
     }
@@ -264,7 +283,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             Incoming::Abandon => {
                 if self.snapshots.is_receiving() {
                     self.snapshots.store.abandon();
-                    self.snapshots.task = StoreTask::Idle;
+                    self.snapshots.end_task();
                 }
             }
         }
@@ -292,7 +311,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
 
     fn refuse_download(&mut self, now: Time) {
         self.snapshots.store.abandon();
-        self.snapshots.task = StoreTask::Idle;
+        self.snapshots.end_task();
         self.step(now, Input::DownloadFailed);
     }
 

@@ -87,6 +87,11 @@ impl<M: StateMachine> SnapshotReader<M> {
         }
     }
 
+    /// What has been restored so far, which is only fit to be dropped.
+    pub(crate) fn abandon(self) -> State<M> {
+        State::at(Slot::ZERO, self.machine, self.sessions)
+    }
+
     /// Returns the state after the last byte.
     pub fn finish(self) -> Result<RestoredState<M>, RestoreError> {
         let checksum = self.checksum.ok_or(RestoreError::Short)?;

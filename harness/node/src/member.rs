@@ -85,7 +85,7 @@ struct Opening<M> {
 }
 
 /// Reads the disk, and binds the port by `links`.
-pub fn open<N: Links, S, M: StateMachine>(
+pub fn open<N: Links, S, M: StateMachine + Send + 'static>(
     clock: Clock,
     config: &ReplicaConfig,
     machine: M,
@@ -113,6 +113,7 @@ pub fn open<N: Links, S, M: StateMachine>(
     let mut driver = recovery
         .start(clock.now(), wal, network, snapshots, on_disk)
         .map_err(usage)?;
+    driver.dispose_of_states_with(drop_in_background);
     for metric in [
         metrics::SCRAPES,
         metrics::SCRAPES_REFUSED,
@@ -136,6 +137,13 @@ pub fn open<N: Links, S, M: StateMachine>(
         idle_spin: config.idle_spin(),
     };
     Ok((opened, report))
+}
+
+/// Freeing millions of keys takes longer than a turn may. It is faster than downloading them, so these threads do not pile up.
+fn drop_in_background(state: impl Send + 'static) {
+    let thread = std::thread::Builder::new().name("disposal".into());
+    // Without a thread, it is dropped here.
+    let _ = thread.spawn(move || drop(state));
 }
 
 /// Restores the newest snapshot that is intact, and replays what the WAL holds above it.

@@ -1,6 +1,8 @@
 //! What the event loop makes of the news of its store of snapshots.
 
-use synod_engine::message::FetchSnapshot;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use synod_engine::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
 use synod_engine::replica::Input;
 use synod_engine::seams::Origin;
 use synod_engine::sessions::Sessions;
@@ -9,6 +11,7 @@ use synod_engine::state::State;
 use super::*;
 use crate::following::{snapshot, with_chosen};
 use crate::listed_snapshot::ListedSnapshot;
+use crate::one::{One, leading};
 
 #[test]
 fn a_snapshot_that_could_not_be_read_is_not_offered_again() {
@@ -32,4 +35,36 @@ fn a_snapshot_that_could_not_be_read_is_not_offered_again() {
     }
     let readings = Readings::of(|report| driver.report_metrics(report));
     assert_eq!(readings.get(metrics::SNAPSHOTS_UNREADABLE), Some(1));
+}
+
+#[test]
+fn what_a_failed_download_has_built_is_not_dropped_within_the_turn() {
+    static DISPOSED: AtomicU64 = AtomicU64::new(0);
+    let (world, state) = (Handle::default(), State::new(LogMachine::default()));
+    let store = ListedSnapshot::new(snapshot(3), Origin::Replayable);
+    let mut driver = Driver::new(
+        One::new(config(3)).replica,
+        state,
+        world.clone(),
+        world,
+        store,
+    );
+    driver.dispose_of_states_with(|_| _ = DISPOSED.fetch_add(1, Ordering::Relaxed));
+    let Message::Heartbeat(mut trimmed) = leading(crate::ballot(1, 2), 99) else {
+        unreachable!("it is a heartbeat");
+    };
+    trimmed.trim_floor = Slot(90);
+    let garbage = SnapshotPart {
+        snapshot: SnapshotInfo {
+            bytes: 100,
+            ..snapshot(95)
+        },
+        offset: 0,
+        bytes: vec![0; 100].into(),
+    };
+    for message in [Message::Heartbeat(trimmed), Message::SnapshotPart(garbage)] {
+        let turned = driver.turn(Time(MS), &mut vec![arrival(2, &message)]);
+        turned.expect("the log does not fail");
+    }
+    assert_eq!(DISPOSED.load(Ordering::Relaxed), 1);
 }

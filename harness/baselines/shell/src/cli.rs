@@ -100,7 +100,7 @@ pub fn main_of_synod() -> ExitCode {
     )
 }
 
-fn open_synod<M: StateMachine>(
+fn open_synod<M: StateMachine + Send + 'static>(
     clock: Clock,
     config: &ReplicaConfig,
     machine: M,
