@@ -102,7 +102,7 @@ pub fn bind(
     identity: &Identity,
     mtu_max: u16,
     replica: Option<(&Arc<Counters>, Version)>,
-) -> Result<Endpoint, TransportError> {
+) -> Result<(Endpoint, Arc<GsoSocket>), TransportError> {
     if mtu_max < MTU_MIN {
         return Err(TransportError::MtuMax { mtu_max });
     }
@@ -117,12 +117,14 @@ pub fn bind(
     let server = replica
         .map(|(counters, newest)| server_config(identity, (newest, mtu_max), counters))
         .transpose()?;
+    let socket = Arc::new(socket);
     Endpoint::new_with_abstract_socket(
         endpoint_config(replica.map(|_| identity), mtu_max, None),
         server,
-        Arc::new(socket),
+        socket.clone(),
         Arc::new(TokioRuntime),
     )
+    .map(|endpoint| (endpoint, socket))
     .map_err(|source| TransportError::Bind {
         address: listen,
         source,

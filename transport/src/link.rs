@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quinn::{Connection, ConnectionStats, SendStream};
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use synod_engine::wire::{Frame, Lane};
 use tokio::task::JoinSet;
 
@@ -19,6 +19,7 @@ use crate::rate_limited_log::RateLimitedLog;
 use crate::reader::{FrameReadError, FrameReader};
 use crate::terms::Terms;
 use crate::version::{Role, Version};
+use crate::{TransportConfig, TransportError};
 
 /// The link to a peer, which lasts as long as the process.
 pub struct Link {
@@ -272,4 +273,35 @@ impl Link {
         ));
         CloseCode::Violation.close(connection, reason);
     }
+}
+
+/// A link for each replica that may become a peer, indexed by its id.
+pub fn links(
+    config: &TransportConfig,
+    inbox: &Arc<InboxShared>,
+    counters: &Arc<Counters>,
+) -> Result<Vec<Option<Arc<Link>>>, TransportError> {
+    let mut links: Vec<Option<Arc<Link>>> = vec![None; usize::from(REPLICAS_MAX) + 1];
+    let in_range = |replica: ReplicaId| (1..=REPLICAS_MAX).contains(&replica.0);
+    if !in_range(config.replica) {
+        return Err(TransportError::ReplicaIds(config.replica));
+    }
+    let listed = config.peers.iter().map(|(peer, _)| *peer);
+    let callers = config.callers().into_iter().map(|(peer, _)| peer);
+    let later = callers.filter(|caller| config.peers.iter().all(|(peer, _)| peer != caller));
+    for peer in listed.chain(later) {
+        let at = usize::from(peer.0);
+        if !in_range(peer) || peer == config.replica || links[at].is_some() {
+            return Err(TransportError::ReplicaIds(peer));
+        }
+        let link = Link::new(
+            peer,
+            Arc::clone(inbox),
+            Arc::clone(counters),
+            config.limits.clone(),
+            config.terms,
+        );
+        links[at] = Some(Arc::new(link));
+    }
+    Ok(links)
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quinn::{Connecting, Connection, Endpoint, Incoming};
-use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
+use synod_engine::ids::ReplicaId;
 use synod_engine::metrics::Report;
 use tokio::task::JoinSet;
 
@@ -29,12 +29,13 @@ use crate::handshake_limiter::{HandshakeLimiter, HandshakePermit, HandshakeReque
 use crate::identity::Identity;
 use crate::inbox::InboxShared;
 use crate::limits::Limits;
-use crate::link::Link;
+use crate::link::{Link, links};
 use crate::link_report::LinkReport;
 use crate::lookup::Lookup;
 use crate::metrics;
 use crate::rate_limited_log::{self, RateLimitedLog};
 use crate::renewal::Renewable;
+use crate::socket::GsoSocket;
 use crate::tickets::expect_unexpired;
 use crate::version::{Role, Version};
 
@@ -50,6 +51,7 @@ const EXPECT_AGAIN: Duration = Duration::from_secs(10);
 
 pub struct Mesh {
     endpoint: Endpoint,
+    pub socket: Arc<GsoSocket>,
     credentials: Mutex<Credentials>,
     mtu_max: u16,
     local: Local,
@@ -86,7 +88,7 @@ impl Mesh {
         config.identity.expect_alive()?;
         let local = Local::of(config);
         let links = links(config, inbox, counters)?;
-        let endpoint = endpoint::bind(
+        let (endpoint, socket) = endpoint::bind(
             config.listen,
             &config.identity,
             config.mtu_max,
@@ -97,6 +99,7 @@ impl Mesh {
         let diallers = config.callers();
         Ok(Mesh {
             endpoint,
+            socket,
             credentials: Mutex::new(Credentials {
                 identity: config.identity.clone(),
                 dialling,
@@ -467,34 +470,4 @@ impl Renewable for Mesh {
             }
         }
     }
-}
-
-fn links(
-    config: &TransportConfig,
-    inbox: &Arc<InboxShared>,
-    counters: &Arc<Counters>,
-) -> Result<Vec<Option<Arc<Link>>>, TransportError> {
-    let mut links: Vec<Option<Arc<Link>>> = vec![None; usize::from(REPLICAS_MAX) + 1];
-    let in_range = |replica: ReplicaId| (1..=REPLICAS_MAX).contains(&replica.0);
-    if !in_range(config.replica) {
-        return Err(TransportError::ReplicaIds(config.replica));
-    }
-    let listed = config.peers.iter().map(|(peer, _)| *peer);
-    let callers = config.callers().into_iter().map(|(peer, _)| peer);
-    let later = callers.filter(|caller| config.peers.iter().all(|(peer, _)| peer != caller));
-    for peer in listed.chain(later) {
-        let at = usize::from(peer.0);
-        if !in_range(peer) || peer == config.replica || links[at].is_some() {
-            return Err(TransportError::ReplicaIds(peer));
-        }
-        let link = Link::new(
-            peer,
-            Arc::clone(inbox),
-            Arc::clone(counters),
-            config.limits.clone(),
-            config.terms,
-        );
-        links[at] = Some(Arc::new(link));
-    }
-    Ok(links)
 }

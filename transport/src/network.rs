@@ -14,7 +14,6 @@ use tokio::task::AbortHandle;
 
 use crate::close::CloseCode;
 use crate::counters::Counters;
-use crate::drops::Drops;
 use crate::identity::replica_name;
 use crate::inbox::Inbox;
 use crate::lookup::{Family, Lookup};
@@ -32,7 +31,6 @@ pub struct QuicNetwork {
     mesh: Arc<Mesh>,
     counters: Arc<Counters>,
     local_addr: SocketAddr,
-    drops: Drops,
     /// Queues whose writers must be notified at the next flush.
     dirty: Vec<Arc<OutQueue>>,
     tasks: Vec<AbortHandle>,
@@ -83,7 +81,6 @@ pub fn start(config: TransportConfig) -> Result<(QuicNetwork, Inbox), TransportE
         mesh,
         counters,
         local_addr,
-        drops: Drops::of(local_addr),
         dirty: Vec::new(),
         tasks,
         replica: config.replica,
@@ -168,7 +165,7 @@ impl Network for QuicNetwork {
     fn report_metrics(&self, report: &mut Report<'_>) {
         self.counters.report_metrics(report);
         self.mesh.report_metrics(report);
-        report(metrics::UDP_RECEIVE_DROPPED, self.drops.count());
+        report(metrics::UDP_RECEIVE_DROPPED, self.mesh.socket.drops());
         let gateway = &self.mesh.gateway;
         report(metrics::GATEWAY_CLIENTS, gateway.clients() as u64);
         report(metrics::GATEWAY_CLIENTS_LIMIT, gateway.clients_max() as u64);

@@ -85,7 +85,7 @@ impl RawDialler {
         let discovery = Discovery::search(MTU_MIN);
         config.transport_config(endpoint::dialling_transport(Role::Client, discovery));
         Ok(RawDialler {
-            endpoint: endpoint::bind(any, identity, MTU_MIN, None)?,
+            endpoint: endpoint::bind(any, identity, MTU_MIN, None)?.0,
             config,
             local: local(cluster),
         })

@@ -12,6 +12,7 @@ use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 use rustix::net::sockopt;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
+use crate::drops;
 use crate::gso::{GSO_BYTES_MAX, GsoBatches, packets_of};
 use crate::offload::{Offload, Outcome};
 use crate::socket_counters::{SocketCounters, packets_in};
@@ -51,6 +52,11 @@ impl GsoSocket {
             batches: GsoBatches::default(),
             counters,
         })
+    }
+
+    /// The packets for which its buffer had no room.
+    pub fn drops(&self) -> u64 {
+        drops::count(&self.sending)
     }
 
     fn send(&self, transmit: &Transmit) -> io::Result<()> {

@@ -16,7 +16,6 @@ use super::endpoint::Endpoint;
 use super::renewals::Renewals;
 use super::socket::{DatagramSocket, EVENTS, Woken};
 use crate::counters::Counters;
-use crate::drops::Drops;
 use crate::handshake::{HandshakeError, Local};
 use crate::lookup::{Family, Lookup};
 use crate::metrics;
@@ -50,7 +49,6 @@ pub struct DirectNetwork {
     look_up_at: Option<Instant>,
     renewals: Arc<Renewals>,
     counters: Arc<Counters>,
-    drops: Drops,
     local_addr: SocketAddr,
     replica: ReplicaId,
     /// As configured.
@@ -102,7 +100,6 @@ impl DirectNetwork {
             look_up_at: None,
             renewals: Arc::new(renewals),
             counters,
-            drops: Drops::of(local_addr),
             local_addr,
             replica: config.replica,
             peers: config.peers.clone(),
@@ -315,6 +312,6 @@ impl Network for DirectNetwork {
     fn report_metrics(&self, report: &mut Report<'_>) {
         self.counters.report_metrics(report);
         self.endpoint.report_metrics(report);
-        report(metrics::UDP_RECEIVE_DROPPED, self.drops.count());
+        report(metrics::UDP_RECEIVE_DROPPED, self.socket.drops());
     }
 }

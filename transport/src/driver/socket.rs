@@ -17,6 +17,7 @@ use super::received::Received;
 use super::refusals;
 use super::trains::{Train, Trains};
 use super::uring::Ring;
+use crate::drops;
 use crate::offload::{Offload, Outcome};
 use crate::socket::bind;
 use crate::socket_counters::{SocketCounters, packets_in};
@@ -93,6 +94,11 @@ impl DatagramSocket {
     pub fn use_ring(&mut self) -> io::Result<()> {
         self.calls = Calls::Ring(Box::new(Ring::new(self.socket.as_fd())?));
         Ok(())
+    }
+
+    /// The packets for which its buffer had no room.
+    pub fn drops(&self) -> u64 {
+        drops::count(&self.socket)
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
