@@ -23,6 +23,7 @@ use crate::outqueue::{OutQueue, Pushed};
 use crate::rate_limited_log::RateLimitedLog;
 use crate::reader::{FrameReadError, FrameReader};
 use crate::return_times::ReturnTimes;
+use crate::slow_clients;
 use crate::total::Total;
 
 pub struct Gateway {
@@ -184,15 +185,15 @@ impl Gateway {
         }
     }
 
-    /// While too much is waiting for all clients together, the client with the most waiting replies is disconnected.
+    /// If too much is waiting for all clients together, those with the most waiting replies are disconnected.
     fn relieve(&self, state: &mut State) {
-        while self.queued.bytes() > self.limits.clients_queue_bytes_max {
-            let each = state.clients.iter();
-            let longest = each.max_by_key(|(_, link)| link.queue.bytes());
-            let Some((id, link)) = longest.map(|(id, link)| (*id, Arc::clone(link))) else {
-                return;
-            };
-            let bytes_max = self.limits.clients_queue_bytes_max;
+        let (bytes, bytes_max) = (self.queued.bytes(), self.limits.clients_queue_bytes_max);
+        if bytes <= bytes_max {
+            return;
+        }
+        let each = state.clients.iter();
+        let queues = each.map(|(id, link)| ((*id, Arc::clone(link)), link.queue.bytes()));
+        for (id, link) in slow_clients::to_disconnect(queues, bytes, bytes_max) {
             self.too_slow(
                 &link,
                 "all clients, and most of them for this one",

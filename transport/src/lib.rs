@@ -62,6 +62,7 @@ mod reader;
 mod renewal;
 mod return_times;
 mod seeded;
+mod slow_clients;
 mod socket;
 mod socket_counters;
 mod terms;

@@ -16,6 +16,7 @@ use crate::driver::end::End;
 use crate::driver::peer::PeerStreams;
 use crate::link_report::LinkReport;
 use crate::metrics;
+use crate::slow_clients;
 
 impl Endpoint {
     /// Queues a frame for a peer, or drops and counts it.
@@ -80,18 +81,21 @@ impl Endpoint {
         }
     }
 
-    /// While too much is waiting for all clients together, the client with the most waiting replies is disconnected.
+    /// If too much is waiting for all clients together, those with the most waiting replies are disconnected.
     pub(super) fn relieve(&mut self) {
-        let bytes_max = self.limits.clients_queue_bytes_max;
-        while self.clients.queued.bytes() > bytes_max {
-            let waiting = |at: &usize| match self.connections.get(*at).map(|each| &each.stage) {
-                Some(Stage::Client(client)) => client.out.bytes(),
-                _ => 0,
-            };
-            let longest = self.clients.connections().into_iter().max_by_key(waiting);
-            let Some(at) = longest else {
-                return;
-            };
+        let (bytes, bytes_max) = (
+            self.clients.queued.bytes(),
+            self.limits.clients_queue_bytes_max,
+        );
+        if bytes <= bytes_max {
+            return;
+        }
+        let queue = |at| match &self.connections.get(at)?.stage {
+            Stage::Client(client) => Some((at, client.out.bytes())),
+            _ => None,
+        };
+        let queues = self.clients.connections().into_iter().filter_map(queue);
+        for at in slow_clients::to_disconnect(queues, bytes, bytes_max) {
             self.too_slow(at, "all clients, and most of them for this one", bytes_max);
         }
     }
