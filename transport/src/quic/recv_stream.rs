@@ -104,22 +104,28 @@ impl RecvStream {
     #[cold]
     fn keep_early(
         &mut self,
-        mut offset: u64,
+        offset: u64,
         mut data: &[u8],
         pieces_max: u64,
     ) -> Result<(), TransportError> {
-        while !data.is_empty() {
-            let next = self.early.range(offset + 1..).next();
-            let room = next.map_or(u64::MAX, |(start, _)| start - offset);
-            let (piece, rest) = data.split_at(room.min(data.len() as u64) as usize);
-            match self.early.range_mut(..=offset).next_back() {
-                Some((start, held)) if start + held.len() as u64 >= offset => {
-                    let known = held.len() - (offset - start) as usize;
-                    held.extend_from_slice(piece.get(known..).unwrap_or_default());
-                }
-                _ => _ = self.early.insert(offset, piece.to_vec()),
+        if data.is_empty() {
+            return Ok(());
+        }
+        // Covered pieces are removed. A sender could otherwise have each byte of each packet looked up, by repeating it.
+        let end = offset + data.len() as u64;
+        while let Some((&start, held)) = self.early.range(offset + 1..end).next() {
+            if start + held.len() as u64 > end {
+                data = &data[..(start - offset) as usize];
+                break;
             }
-            (offset, data) = (offset + piece.len() as u64, rest);
+            self.early.remove(&start);
+        }
+        match self.early.range_mut(..=offset).next_back() {
+            Some((start, held)) if start + held.len() as u64 >= offset => {
+                let known = held.len() - (offset - start) as usize;
+                held.extend_from_slice(data.get(known..).unwrap_or_default());
+            }
+            _ => _ = self.early.insert(offset, data.to_vec()),
         }
         if self.early.len() as u64 > pieces_max {
             let reason = "a stream has too many gaps";
@@ -206,5 +212,25 @@ mod tests {
         assert_eq!(kept.count(), READY_CHUNKS_MAX);
         let read = std::iter::from_fn(|| stream.read().unwrap()).flatten();
         assert!(read.eq((0..=255).flat_map(|nth| [nth; 600])));
+    }
+
+    #[test]
+    fn a_packet_that_repeats_many_pieces_leaves_one() {
+        let mut stream = RecvStream::new(1 << 20);
+        let bytes: Bytes = (0..=255).collect();
+        let singles = (1..200).rev().map(|at| at..at + 1);
+        for range in singles.chain([210..256, 1..220]) {
+            stream
+                .insert(range.start as u64, bytes.slice(range), 1 << 20)
+                .unwrap();
+        }
+        let pieces = stream.early.iter().map(|(at, piece)| (*at, piece.len()));
+        assert!(pieces.eq([(1, 209), (210, 46)]));
+        stream.insert(0, bytes.slice(..1), 1 << 20).unwrap();
+        assert!(
+            std::iter::from_fn(|| stream.read().unwrap())
+                .flatten()
+                .eq(bytes)
+        );
     }
 }
