@@ -21,7 +21,7 @@ use crate::record;
 
 /// The most that is read with one call.
 const SPAN_BYTES_MAX: u64 = GROUP_BYTES_MAX as u64;
-/// So much between two groups is read along with them, though it is not needed. It stays in memory as long as their values do.
+/// So much between two groups is read along with them, though it is not needed.
 const GAP_BYTES_MAX: u64 = PAGE_BYTES as u64;
 
 pub struct ReadJob {
@@ -70,7 +70,8 @@ struct ValueBuffer {
 }
 
 impl ValueBuffer {
-    fn push(&mut self, value: Bytes) -> Result<(), End> {
+    /// The value is copied. Its group has at least a page, and may have megabytes, which nobody would count.
+    fn push(&mut self, value: &[u8]) -> Result<(), End> {
         let none = self.values.is_empty();
         if !none
             && (self.bytes + value.len() > self.bytes_max || self.values.len() >= self.slots_max)
@@ -78,7 +79,7 @@ impl ValueBuffer {
             return Err(End::Enough);
         }
         self.bytes += value.len();
-        self.values.push(value);
+        self.values.push(Bytes::copy_from_slice(value));
         Ok(())
     }
 }
@@ -168,7 +169,7 @@ impl<D: Disk> Reader<D> {
     }
 
     /// Takes the values of one run, whose records follow each other in their group.
-    fn gather(&self, run: &Run, group: &Bytes, gathered: &mut ValueBuffer) -> Result<(), End> {
+    fn gather(&self, run: &Run, group: &[u8], gathered: &mut ValueBuffer) -> Result<(), End> {
         let location = &run.location;
         let mut at = location.at as usize;
         let mut expected = None;
@@ -183,7 +184,7 @@ impl<D: Disk> Reader<D> {
                     );
                 }
                 if slot >= run.first {
-                    gathered.push(group.slice(at + value_at..at + raw.bytes))?;
+                    gathered.push(&group[at + value_at..at + raw.bytes])?;
                 }
                 expected = Some(slot.next());
             }

@@ -208,6 +208,17 @@ fn a_read_gives_as_many_slots_as_its_bytes_allow() {
 }
 
 #[test]
+fn values_that_were_read_do_not_keep_their_group_in_memory() {
+    let (_, mut wal, mut history) = held();
+    history.append(&mut wal, accepted(1, 50));
+    wal.submit();
+    wal.backend_mut().complete(0);
+    wal.durable().unwrap();
+    let value = read(&mut wal, 1, 1, 1000).values.remove(0);
+    assert_eq!(value.try_into_mut().map(|own| own.capacity()), Ok(50));
+}
+
+#[test]
 fn a_group_is_read_once_for_reads_that_follow_each_other() {
     let (disk, mut wal, mut history) = held();
     for slot in 1..=4 {
