@@ -26,5 +26,8 @@ pub use refounding::Refounding;
 pub use server::{READING_MAX, SnapshotServer};
 pub use writer::{SnapshotWriter, WriteProgress, kept_bytes};
 
+/// Steps grow by this factor while overwritten items accumulate.
+pub(crate) const STEP_GROWTH: usize = 4;
+
 #[cfg(test)]
 mod tests;

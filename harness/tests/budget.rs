@@ -21,7 +21,7 @@ const GREEDY_EVERY: usize = 8;
 /// The replies of one such request are just below what a session keeps of them.
 const MANY_GETS: u32 = 15;
 const REQUESTS: u64 = 8;
-/// More than twice the budget.
+/// More than the budget.
 const MADE_BYTES: u64 = 3 << 30;
 /// Who is not let in by then tries again.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -137,6 +137,10 @@ fn a_replica_whose_replies_nobody_reads_stays_within_its_budget() {
         (peak, most)
     });
     let budget = files.budget_bytes(1);
+    assert!(
+        budget < MADE_BYTES,
+        "all replies would fit into {budget} bytes"
+    );
     println!(
         "{} MiB of replies made, none read, for up to {most} clients at once: {} MiB resident at the peak, the budget is {}",
         made_bytes(&files) >> 20,

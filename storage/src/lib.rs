@@ -37,6 +37,7 @@ pub mod snapshot;
 pub mod wal;
 
 mod allocator;
+mod budget;
 mod checked_copy;
 mod clean_stop;
 mod data_directory;
@@ -54,6 +55,7 @@ mod segments;
 mod signal;
 mod worker;
 
+pub use budget::memory_budget;
 pub use config::{BackendChoice, Config, Durability};
 pub use data_directory::{
     DataDirectory, FileSnapshots, examine, identity_of, init, readmit, restore,

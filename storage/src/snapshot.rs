@@ -46,6 +46,8 @@ use writer::{Attempt, Job, Outcome, Writer, WriterEvent};
 const WRITER_JOBS_MAX: usize = 32;
 /// Chunk buffers kept for reuse.
 const SPARE_BUFFERS_MAX: usize = 4;
+/// Those, the one that is being filled, and one each for the writer and the reader. All others count as backlog.
+pub(crate) const BUFFERS_BYTES_MAX: usize = (SPARE_BUFFERS_MAX + 3) * CHUNK_BYTES;
 
 /// The snapshots in a directory, implementing the engine's [`SnapshotStore`].
 pub struct Snapshots<D: Disk> {

@@ -56,6 +56,9 @@ const INCOMING_MAX: usize = WAITING_MAX + 256;
 const INCOMING_BYTES_MAX: u64 = 16 * 1024;
 /// The total size of such packets.
 const INCOMING_TOTAL_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// The memory of all those callers, if each first packet is as long as a datagram can be.
+pub const CALLERS_BYTES_MAX: usize =
+    INCOMING_MAX * u16::MAX as usize + INCOMING_TOTAL_BYTES_MAX as usize;
 
 /// After packets of the discovered size were lost, discovery waits this long before trying again.
 const MTU_BLACK_HOLE_COOLDOWN: Duration = Duration::from_secs(10);

@@ -3,7 +3,9 @@
 use synod_engine::ids::REPLICAS_MAX;
 use synod_engine::wire::Lane;
 
-use crate::endpoint::{CLIENT_WINDOW_BYTES_MAX, CLIENT_WINDOW_BYTES_MIN, CONNECTION_BYTES_MAX};
+use crate::endpoint::{
+    CALLERS_BYTES_MAX, CLIENT_WINDOW_BYTES_MAX, CLIENT_WINDOW_BYTES_MIN, CONNECTION_BYTES_MAX,
+};
 use crate::gso::PACKETS_MAX;
 use crate::handshake::{HANDSHAKE_MS, PATIENT_HANDSHAKE_MS};
 use crate::paths::{FRAGMENT_HEADER_BYTES, FRAGMENTS_MAX, PACKET_BYTES_MAX};
@@ -163,6 +165,7 @@ pub fn memory_budget(limits: &Limits, peers: usize) -> Vec<(&'static str, u64)> 
             "inbox",
             inbox + peers * Lane::ALL.len() * limits.frame_bytes_max,
         ),
+        ("callers", CALLERS_BYTES_MAX),
         ("handshakes", handshakes * CONNECTION_STATE_BYTES),
         ("reassembly", REASSEMBLY_BYTES_MAX),
         ("clients_queue_bytes_max", limits.clients_queue_bytes_max),

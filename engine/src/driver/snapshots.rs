@@ -8,7 +8,8 @@ use crate::output::{Incoming, PartForPeer};
 use crate::replica::Input;
 use crate::seams::{Network, Origin, SnapshotEvent, SnapshotStore, StateMachine, Wal};
 use crate::snapshot::{
-    RestoredState, SnapshotReader, SnapshotServer, SnapshotWriter, WriteProgress, kept_bytes,
+    RestoredState, STEP_GROWTH, SnapshotReader, SnapshotServer, SnapshotWriter, WriteProgress,
+    kept_bytes,
 };
 use crate::state::State;
 use crate::wire::peer;
@@ -18,8 +19,6 @@ use super::Driver;
 /// Minimum interval between the steps of a snapshot. Together with their size it bounds the share of the loop's time
 /// that they take.
 const STEP_NS: u64 = 500_000;
-/// Steps grow by this factor while overwritten items accumulate.
-const HURRY: usize = 4;
 /// How often to poll the store while it has something to finish.
 const POLL_NS: u64 = 2_000_000;
 
@@ -240,8 +239,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         snapshots.step_at = now.plus(STEP_NS);
         let limits = &self.replica.config().limits;
-        let hurry = kept_bytes(&self.state) > limits.snapshot_kept_bytes_max / HURRY;
-        let bytes = limits.snapshot_step_bytes * if hurry { HURRY } else { 1 };
+        let hurry = kept_bytes(&self.state) > limits.snapshot_kept_bytes_max / STEP_GROWTH;
+        let bytes = limits.snapshot_step_bytes * if hurry { STEP_GROWTH } else { 1 };
         let durable = self.replica.durable();
         match writer.step(
             &mut self.state,

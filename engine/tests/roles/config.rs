@@ -1,13 +1,8 @@
 //! The configuration: each rule at its boundary, and the limits that follow from others.
 
-use synod_engine::budget::memory_budget;
-use synod_engine::config::{
-    BATCH_BYTES_CEILING, Config, ConfigError, UNSYNCED_BYTES_MAX, WINDOW_BYTES_CEILING,
-    unsynced_with_promises_max,
-};
+use synod_engine::config::{BATCH_BYTES_CEILING, Config, ConfigError, WINDOW_BYTES_CEILING};
 use synod_engine::ids::ReplicaId;
 use synod_engine::quorum::Quorums;
-use synod_engine::sessions::REPLY_BYTES_MAX;
 
 /// What is wrong with the defaults after a change: the name of the rule, if any.
 fn broken(change: impl Fn(&mut Config)) -> Option<&'static str> {
@@ -127,38 +122,4 @@ fn an_acceptor_goes_ahead_by_two_windows_and_two_batches() {
     config.limits.batch_bytes_max = 30;
     assert_eq!(config.accept_ahead_slots_max(), 202);
     assert_eq!(config.accept_ahead_bytes_max(), 2_060);
-}
-
-#[test]
-fn everything_that_is_held_in_memory_is_in_the_budget() {
-    let mut config = Config::new(ReplicaId(1), 3, 0);
-    config.limits.intake_bytes_max = 3;
-    config.limits.cache_bytes_max = 5;
-    config.limits.fetch_bytes_max = 7;
-    config.limits.snapshot_kept_bytes_max = 11;
-    let budget = memory_budget(&config);
-    let of = |wanted: &str| {
-        let named: Vec<u64> = budget
-            .iter()
-            .filter(|(name, _)| *name == wanted)
-            .map(|(_, bytes)| *bytes)
-            .collect();
-        assert_eq!(named.len(), 1, "{wanted}");
-        named[0] as usize
-    };
-    let wanted = [
-        ("intake_bytes_max", 3),
-        ("accept_ahead_bytes_max", config.accept_ahead_bytes_max()),
-        ("cache_bytes_max", 5),
-        (
-            "unsynced_bytes_max",
-            unsynced_with_promises_max(UNSYNCED_BYTES_MAX),
-        ),
-        ("reply_bytes_max", REPLY_BYTES_MAX),
-        ("fetches_waiting", 16 * 7),
-        ("snapshot_kept_bytes_max", 11),
-    ];
-    for (name, bytes) in wanted {
-        assert_eq!(of(name), bytes, "{name}");
-    }
 }

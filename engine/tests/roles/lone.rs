@@ -51,16 +51,19 @@ impl Lone {
     }
 
     pub fn turn(&mut self, messages: Vec<ClientMessage>) -> Vec<ServerMessage> {
+        let arrival = |message: ClientMessage| Arrival::Client {
+            client: CLIENT,
+            frame: message.encode().slice(4..),
+        };
+        self.take(messages.into_iter().map(arrival).collect())
+    }
+
+    pub fn take(&mut self, mut arrivals: Vec<Arrival>) -> Vec<ServerMessage> {
         self.now = self.now.plus(MS);
         if !self.disk_hangs {
             let mut disk = self.driver.wal_mut().0.borrow_mut();
             disk.durable = disk.submitted;
         }
-        let arrival = |message: ClientMessage| Arrival::Client {
-            client: CLIENT,
-            frame: message.encode().slice(4..),
-        };
-        let mut arrivals = messages.into_iter().map(arrival).collect();
         let turn = self.driver.turn(self.now, &mut arrivals);
         turn.expect("the disk does not fail");
         let replies = self.driver.network_mut().replies.drain(..);

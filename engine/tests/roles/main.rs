@@ -5,6 +5,7 @@
 mod acceptor;
 mod admission;
 mod batch;
+mod budget;
 mod cache;
 mod candidate;
 mod client;

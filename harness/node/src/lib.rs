@@ -80,6 +80,7 @@
 
 #[doc(hidden)]
 pub mod backup;
+mod budget;
 mod catch_up_watch;
 #[doc(hidden)]
 pub mod certificate_watch;

@@ -21,6 +21,7 @@ use synod_process::random::random_u64;
 use synod_storage::{DataDirectory, FileSnapshots, FileWal, OpenReport, OperatorLog, Replayed};
 use synod_transport::{Cipher, DirectNetwork, Woken};
 
+use crate::budget::MemoryBudget;
 use crate::catch_up_watch::CatchUpWatch;
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
@@ -29,7 +30,6 @@ use crate::event_loop::{Node, Opened};
 use crate::exposition::{self, Scrapes};
 use crate::late_notice::LateNotice;
 use crate::leader_log::LeaderLog;
-use crate::listener;
 use crate::metrics;
 use crate::readiness;
 use crate::replica_config::ReplicaConfig;
@@ -449,12 +449,8 @@ pub fn summary(config: &ReplicaConfig, report: &OpenReport) -> String {
         "connections use {} if the other end has it",
         cipher.available()
     );
-    let engine = log_budget(synod_engine::budget::memory_budget(&config.engine));
-    let transport = log_budget(listener::memory_budget(config));
-    tracing::info!(
-        "memory budget: engine {engine} + transport {transport} = {} bytes, the state machine not counted",
-        engine + transport
-    );
+    let budget = MemoryBudget::of(config);
+    budget.log();
     format!(
         "replica={} listen={} cluster={} durability={} records={} budget_bytes={} backend={}",
         file.replica,
@@ -462,17 +458,8 @@ pub fn summary(config: &ReplicaConfig, report: &OpenReport) -> String {
         config.cluster,
         file.durability.name(),
         report.records,
-        engine + transport,
+        budget.bytes(),
         // Last, because it has words of its own.
         report.backend,
     )
-}
-
-/// Returns the sum.
-fn log_budget(budget: Vec<(&'static str, u64)>) -> u64 {
-    let each = budget.into_iter().map(|(name, bytes)| {
-        tracing::info!("memory budget: {name} = {bytes}");
-        bytes
-    });
-    each.sum()
 }

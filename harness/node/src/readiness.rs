@@ -11,6 +11,7 @@ use synod_process::memory_limit;
 use synod_storage::OpenError;
 use synod_transport::{Limits, TransportError, buffer_caution};
 
+use crate::budget::MemoryBudget;
 use crate::certificate_watch::WARN_S;
 use crate::certificates::left;
 use crate::choices::DurabilityChoice;
@@ -120,9 +121,7 @@ pub fn cautions(config: &ReplicaConfig) -> Vec<String> {
             "{data} is in memory (tmpfs): a power cut loses everything"
         ));
     }
-    let engine = synod_engine::budget::memory_budget(&config.engine);
-    let budget = engine.into_iter().chain(listener::memory_budget(config));
-    let budget: u64 = budget.map(|(_, bytes)| bytes).sum();
+    let budget = MemoryBudget::of(config).bytes();
     if let Some(limit) = memory_limit::find().filter(|limit| limit.bytes < budget) {
         cautions.push(format!(
             "the limits of this replica add up to {budget} bytes of memory besides the state, and {} has {}: under the worst \
