@@ -235,6 +235,8 @@ impl Replica {
         let own = self.slots.commit_index();
         self.peer_commit_indexes
             .observe(now, from, commit_index, own);
+        // A replica that is being added has no vote until it has fetched what follows its snapshot.
+        self.retention.observe_peer(now, from, commit_index);
         self.review_throttle(now, from, &heartbeat);
         if !self.config.voters.contains(from) {
             self.nonvoters.on_heartbeat(now, from, &heartbeat);
@@ -261,7 +263,6 @@ impl Replica {
         }
         self.learner
             .observe_commit_index(now, commit_index, self.slots.commit_index());
-        self.retention.observe_peer(now, from, commit_index);
         let (role, led_at) = (heartbeat.role, self.election.led_at(from));
         self.election.on_heartbeat(now, from, heartbeat);
         match role {

@@ -1,10 +1,12 @@
 //! How far the WAL goes, and what has to stand for it before it does.
 
-use synod_engine::ids::{Incarnation, Slot};
-use synod_engine::message::{Record, SnapshotInfo};
+use synod_engine::ids::{Ballot, Incarnation, Slot, Time};
+use synod_engine::message::{FetchSnapshot, HeartbeatRole, Message, Record, SnapshotInfo};
+use synod_engine::output::Output;
 use synod_engine::replica::Input;
 
-use super::one::{One, config, value};
+use super::following::with_chosen;
+use super::one::{One, config, heartbeat, value};
 
 fn snapshot(slot: u64) -> SnapshotInfo {
     SnapshotInfo {
@@ -66,5 +68,56 @@ fn one_of_two_snapshots_is_enough_to_trim() {
         one.input(Input::SnapshotUnreadable(Slot(lost)));
         one.disk();
         assert_eq!(one.trims, [Slot(4)], "without {lost}");
+    }
+}
+
+/// Returns from which slot on snapshots are kept.
+fn take_snapshot(one: &mut One, slot: u64) -> Option<Slot> {
+    let mut out = Output::default();
+    for input in [Input::SnapshotBegun, Input::SnapshotDurable(snapshot(slot))] {
+        one.replica.step(Time(one.now), input, &mut out);
+    }
+    out.snapshots_from
+}
+
+fn ask_for_snapshot(one: &mut One) {
+    let fetch = FetchSnapshot {
+        snapshot: None,
+        offset: 0,
+        bytes: 100,
+    };
+    one.receive(2, Message::FetchSnapshot(fetch));
+}
+
+/// Replica 2 receives the snapshot of slot 10, and two newer ones have been taken since.
+fn source_of_snapshot() -> One {
+    let mut one = with_chosen(100, 0);
+    take_snapshot(&mut one, 10);
+    ask_for_snapshot(&mut one);
+    take_snapshot(&mut one, 50);
+    assert_eq!(take_snapshot(&mut one, 60), Some(Slot(10)));
+    one
+}
+
+#[test]
+fn the_log_after_a_snapshot_stays_while_its_receiver_advances_with_or_without_a_vote() {
+    let incarnation = Incarnation(7);
+    for role in [
+        HeartbeatRole::Leaderless,
+        HeartbeatRole::Readmitting { incarnation },
+        HeartbeatRole::Newcomer,
+    ] {
+        let mut one = source_of_snapshot();
+        for second in 1..10 {
+            let commit_index = 10 + second;
+            one.at(second * 1_000)
+                .receive(2, heartbeat(Ballot::ZERO, role, commit_index));
+            assert!(
+                one.replica.trim_floor() <= Slot(commit_index + 1),
+                "{role:?} after {second} s"
+            );
+        }
+        one.at(20_000).tick();
+        assert_eq!(one.replica.trim_floor(), Slot(51), "it has stopped");
     }
 }
