@@ -66,6 +66,8 @@ struct Pin {
     /// When it last showed progress.
     at: Time,
     since_bytes: u64,
+    /// It still needs the snapshot, and not only the log after it.
+    is_downloading: bool,
 }
 
 /// What there is at the start of a replica.
@@ -222,7 +224,11 @@ impl Retention {
         let Some(older) = self.complete.get(older) else {
             return Slot::ZERO;
         };
-        let needed = self.pins.iter().map(|pin| pin.slot);
+        let needed = self
+            .pins
+            .iter()
+            .filter(|pin| pin.is_downloading)
+            .map(|pin| pin.slot);
         let from = needed.fold(older.slot, Slot::min);
         self.complete.retain(|known| known.slot >= from);
         from
@@ -245,12 +251,14 @@ impl Retention {
             Some(pin) => {
                 pin.at = now;
                 pin.slot = pin.slot.max(snapshot.slot);
+                pin.is_downloading = true;
             }
             None => self.pins.push(Pin {
                 peer: to,
                 slot: snapshot.slot,
                 at: now,
                 since_bytes: appended_bytes,
+                is_downloading: true,
             }),
         }
         (offset < snapshot.bytes).then_some(PartForPeer {
@@ -271,6 +279,7 @@ impl Retention {
         self.pins
             .retain(|pin| pin.peer != peer || commit_index < newest.max(pin.slot));
         for pin in self.pins.iter_mut().filter(|pin| pin.peer == peer) {
+            pin.is_downloading &= commit_index < pin.slot;
             if commit_index > pin.slot {
                 pin.slot = commit_index;
                 pin.at = now;

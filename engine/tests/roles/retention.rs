@@ -121,3 +121,13 @@ fn the_log_after_a_snapshot_stays_while_its_receiver_advances_with_or_without_a_
         assert_eq!(one.replica.trim_floor(), Slot(51), "it has stopped");
     }
 }
+
+#[test]
+fn a_peer_that_has_installed_its_snapshot_holds_back_no_others_until_it_asks_again() {
+    let mut one = source_of_snapshot();
+    one.receive(2, heartbeat(Ballot::ZERO, HeartbeatRole::Leaderless, 11));
+    assert_eq!(take_snapshot(&mut one, 70), Some(Slot(60)));
+    ask_for_snapshot(&mut one);
+    take_snapshot(&mut one, 80);
+    assert_eq!(take_snapshot(&mut one, 90), Some(Slot(70)));
+}
