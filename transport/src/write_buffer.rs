@@ -27,6 +27,8 @@ impl WriteBuffer {
         }
         if self.tail.len() + piece.len() > TAIL_BYTES {
             self.close_tail();
+            // A buffer that was a byte too short would double.
+            self.expected_bytes = TAIL_BYTES;
         }
         if self.tail.is_empty() && !piece.is_empty() {
             self.tail = Vec::with_capacity(self.expected_bytes.max(piece.len()));
@@ -39,6 +41,7 @@ impl WriteBuffer {
         if self.chunks.is_empty() {
             self.close_tail();
         }
+        self.chunks.shrink();
         self.chunks.pop_front()
     }
 
@@ -64,5 +67,21 @@ mod tests {
         });
         assert_eq!(capacities, [40, 40, 3_000, 3_000, 40]);
         assert_eq!(buffer.tail.capacity(), 0);
+    }
+
+    #[test]
+    fn a_backlog_takes_little_more_than_its_bytes_and_gives_them_back() {
+        let mut buffer = WriteBuffer::default();
+        let lengths = (0..10_000).map(|nth| 1_000 + nth * 997 % 3_000);
+        let bytes: usize = lengths.clone().sum();
+        let measured = allocation_counter::measure(|| {
+            lengths.for_each(|length| buffer.put(&vec![0; length].into()));
+            while buffer.take().is_some() {}
+        });
+        assert!(
+            measured.bytes_max < (bytes + bytes / 8) as u64,
+            "{bytes}: {measured:?}"
+        );
+        assert!(measured.bytes_current < 4_096, "{measured:?}");
     }
 }

@@ -114,6 +114,7 @@ impl SendStream {
         while (self.chunks.front()).is_some_and(|(end, _)| *end <= self.acked_end) {
             self.chunks.pop_front();
         }
+        self.chunks.shrink();
         self.acked_end - before
     }
 
