@@ -8,7 +8,7 @@ use bytes::Bytes;
 use synod_engine::client::{Event, Session, SessionError};
 use synod_engine::ids::{CommandNumber, SessionId, Time};
 use synod_engine::queue::Queue;
-use synod_engine::wire::client::{Answers, LENGTH_BYTES, Replies, runs};
+use synod_engine::wire::client::{Answers, Replies, runs};
 use tokio::sync::{Notify, oneshot};
 
 use super::error::ClientError;
@@ -243,16 +243,29 @@ fn answer<T>(
     replies: &Bytes,
     result: impl Fn(Bytes) -> T,
 ) {
-    let mut rest = replies.clone();
     for reply in runs(replies) {
-        let mut item = rest.split_to(LENGTH_BYTES + reply.len());
-        let reply = item.split_off(LENGTH_BYTES);
         // A call that timed out has already been removed.
         if calls.front().is_some_and(|(first, _)| *first == number)
             && let Some((_, waiting)) = calls.pop_front()
         {
-            let _ = waiting.send(Ok(result(reply)));
+            // The caller may keep it for long, and a slice would keep all packets that came with it.
+            let _ = waiting.send(Ok(result(Bytes::copy_from_slice(reply))));
         }
         number = number.plus(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reply_to_a_call_does_not_keep_the_buffer_in_which_it_came() {
+        let buffer = Bytes::from(b"\x01\0\0\0a\x02\0\0\0bc".to_vec());
+        let (waiting, mut reply) = oneshot::channel();
+        let mut calls = Calls::from([(CommandNumber(8), waiting)]);
+        answer(&mut calls, CommandNumber(7), &buffer, |reply| reply);
+        assert!(buffer.is_unique());
+        assert_eq!(reply.try_recv().unwrap().unwrap(), "bc");
     }
 }

@@ -8,7 +8,7 @@ use super::super::DecodeError;
 use super::super::frame::{take_u8, take_u32, take_u64};
 use super::{REFUSED, check_run, runs};
 
-/// The replies to a run of commands, still encoded.
+/// The replies to a run of commands, still encoded. They share the buffer in which they arrived, so copy what you keep for long.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replies {
     /// The session of the commands.
