@@ -240,8 +240,12 @@ fn a_running_cluster_is_loaded_and_its_results_are_those_of_a_run() {
     let files = Files::make(folder.path(), 3);
     let _replicas: Vec<_> = (1..=3).map(|id| files.start(id, true)).collect();
     files.leader();
-    let target = format!("synod://{}", files.client_config().display());
     let out = folder.path().join("results");
+    let absolute = files.client_config();
+    // This path leads to the file from the folder of the crate, and from no other.
+    let here = std::env::current_dir().expect("tests have one");
+    let up = "../".repeat(here.ancestors().count());
+    let target = format!("synod://tests/{up}{}", absolute.display());
     for name in ["a", "b"] {
         let flags = [
             "--seconds",

@@ -89,7 +89,8 @@ impl Found {
     }
 
     async fn cluster(path: &Path, replicated: bool) -> anyhow::Result<Found> {
-        let file = ClientFile::load(path)?;
+        // The load process gets the paths of the certificates in a file that lies elsewhere.
+        let file = ClientFile::load(&std::path::absolute(path)?)?;
         let mut config = file.resolve()?;
         config.deadline = STATUS_MAX;
         let replicas = config.replicas.clone();
