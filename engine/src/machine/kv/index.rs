@@ -9,7 +9,7 @@ use std::hash::{BuildHasher, RandomState};
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The number of tables, a power of two.
+/// The number of tables.
 const SHARDS: usize = 256;
 /// The bits of a hash that select the table. The lower half does everything else.
 const SHARD_SHIFT: u32 = 32;
@@ -95,6 +95,40 @@ fn spread(half: u32) -> u64 {
     u64::from(half) << 32 | u64::from(half)
 }
 
+/// Tables of equal size would all double within a few thousand keys, which stops a replica like one large table. So their shares rise
+/// from the first to twice as much for the last, by the curve x(4 − x)/3 between 0 and 1.
 fn shard(hash: u64) -> usize {
-    (hash >> SHARD_SHIFT) as usize % SHARDS
+    const ONE: u64 = 1 << 16;
+    let x = (hash >> SHARD_SHIFT) % ONE;
+    (x * (4 * ONE - x) / (3 * ONE * ONE / SHARDS as u64)) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_hash_has_a_table() {
+        assert_eq!([0, u64::MAX].map(shard), [0, SHARDS - 1]);
+    }
+
+    #[test]
+    fn few_tables_grow_at_the_same_time() {
+        let mut index = Index {
+            seed: 1,
+            ..Index::default()
+        };
+        let room = |index: &Index| index.shards.iter().map(HashTable::capacity).sum::<usize>();
+        for keys in (0..1_000_000_u32).step_by(10_000) {
+            let before = room(&index);
+            for key in keys..keys + 10_000 {
+                index.insert(index.hash(&key.to_le_bytes()), key);
+            }
+            let moved = room(&index) - before;
+            assert!(
+                moved < 60_000,
+                "{moved} entries were moved for 10,000 keys after {keys}"
+            );
+        }
+    }
 }
