@@ -50,15 +50,20 @@ impl LogExtent {
     }
 
     /// The last known slot that is followed by at least `bytes` of log, or zero. Later calls may only ask for the same or a
-    /// later one.
-    pub fn last_before(&mut self, bytes: u64, appended_bytes: u64) -> Slot {
+    /// later one. What is known of earlier slots is forgotten, except from `pinned` on.
+    pub fn last_before(&mut self, bytes: u64, appended_bytes: u64, pinned: Option<Slot>) -> Slot {
         let end = self.found_bytes + appended_bytes;
         let is_before = |mark: &(Slot, u64)| end - mark.1 >= bytes;
-        while self.marks.get(1).is_some_and(is_before) {
+        let is_unpinned = |mark: &(Slot, u64)| pinned.is_none_or(|pinned| mark.0 <= pinned);
+        while self
+            .marks
+            .get(1)
+            .is_some_and(|next| is_before(next) && is_unpinned(next))
+        {
             self.marks.pop_front();
         }
-        let first = self.marks.front().filter(|mark| is_before(mark));
-        first.map_or(Slot::ZERO, |(slot, _)| *slot)
+        let last = self.marks.iter().take_while(|mark| is_before(mark)).last();
+        last.map_or(Slot::ZERO, |(slot, _)| *slot)
     }
 }
 
@@ -84,15 +89,15 @@ mod tests {
             bytes,
         });
         let mut extent = LogExtent::new(&found);
-        assert_eq!(extent.last_before(51, 0), Slot::ZERO);
-        assert_eq!(extent.last_before(50, 0), Slot(4));
+        assert_eq!(extent.last_before(51, 0, None), Slot::ZERO);
+        assert_eq!(extent.last_before(50, 0, None), Slot(4));
         extent.note(Slot(12), 30);
         extent.note(Slot(12), 35);
-        assert_eq!(extent.last_before(50, 49), Slot(4));
-        assert_eq!(extent.last_before(50, 50), Slot(9));
-        assert_eq!(extent.last_before(50, 79), Slot(9));
-        assert_eq!(extent.last_before(50, 80), Slot(12));
-        assert_eq!(extent.last_before(50, 500), Slot(12));
+        assert_eq!(extent.last_before(50, 49, None), Slot(4));
+        assert_eq!(extent.last_before(50, 50, None), Slot(9));
+        assert_eq!(extent.last_before(50, 79, None), Slot(9));
+        assert_eq!(extent.last_before(50, 80, None), Slot(12));
+        assert_eq!(extent.last_before(50, 500, None), Slot(12));
         assert_eq!(extent.marks.len(), 1);
     }
 }

@@ -201,16 +201,20 @@ impl Retention {
     /// Slots below the returned one are not needed here, nor by a peer that is receiving a snapshot.
     pub fn floor(&mut self, now: Time, config: &Config, appended_bytes: u64) -> Slot {
         let kept_bytes = config.limits.log_kept_bytes;
-        let beyond = self.log.last_before(kept_bytes, appended_bytes);
+        let oldest_pin = self.pins.iter().map(|pin| pin.slot).min();
+        let beyond = self.log.last_before(kept_bytes, appended_bytes, oldest_pin);
         let Some(older) = self.complete.len().checked_sub(SNAPSHOTS_KEPT) else {
             return Slot(1);
         };
         let floor = self.complete[older].slot.min(beyond).next();
         let longest = PIN_TIMEOUTS * config.timers.election_timeout_ns;
         let pinned = self.pins.len();
+        let (newest, bytes_max) = (self.newest().slot, config.limits.snapshot_pin_bytes_max);
         self.pins.retain(|pin| {
+            // What the peer has fetched meanwhile is not kept for it.
+            let lacking_bytes = || self.log.bytes_from(pin.slot.next(), newest, appended_bytes);
             now.since(pin.at) < longest
-                && appended_bytes - pin.since_bytes <= config.limits.snapshot_pin_bytes_max
+                && (appended_bytes - pin.since_bytes <= bytes_max || lacking_bytes() <= bytes_max)
         });
         self.counters.pins_expired += (pinned - self.pins.len()) as u64;
         let needed = self.pins.iter().map(|pin| pin.slot.next());

@@ -188,6 +188,28 @@ fn trap_31_what_a_peer_needs_behind_its_snapshot_is_pinned_within_bounds() {
 }
 
 #[test]
+fn a_peer_that_catches_up_is_given_up_by_what_it_lacks_and_not_by_what_was_written() {
+    let (config, mut retention) = (config(), start(&[], 0));
+    // A slot has 100 bytes. The peer is 40 slots behind until it stops at slot 160.
+    for slot in (10..=220_u64).step_by(10) {
+        let (now, appended) = (Time(slot), slot * 100);
+        retention.begun(&config.limits, appended);
+        retention.taken(info(slot, 100));
+        if slot == 10 {
+            retention.serve(now, PEER, &newest(), appended);
+        }
+        let held = Slot(slot.saturating_sub(40).min(160));
+        retention.observe_peer(now, PEER, held);
+        let floor = retention.floor(now, &config, appended);
+        assert_eq!(
+            floor <= held.max(Slot(10)).next(),
+            slot <= 210,
+            "{floor} at {slot}"
+        );
+    }
+}
+
+#[test]
 fn a_peer_gets_the_part_it_asks_for_or_the_beginning_of_the_newest() {
     let mut retention = with(&[5, 9]);
     let ask = |snapshot, offset| FetchSnapshot {
