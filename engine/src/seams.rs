@@ -115,6 +115,9 @@ pub trait SnapshotStore {
     /// slot.
     fn begin(&mut self, slot: Slot);
 
+    /// The replica is waiting for the snapshot that has just begun, so its disk need not be spared for the log.
+    fn hurry(&mut self) {}
+
     /// Appends to the current snapshot. Ignored after a failure.
     fn append(&mut self, bytes: Bytes);
 

@@ -14,10 +14,10 @@ pub mod file;
 pub mod format;
 mod listing;
 mod reader;
+mod workers;
 mod writer;
 
 use std::collections::VecDeque;
-use std::io;
 
 use bytes::Bytes;
 use synod_engine::ids::Slot;
@@ -38,9 +38,10 @@ pub use file::{Body, Owner, SnapshotError};
 pub use format::slot_of_name;
 use format::{CHUNK_BODY, CHUNK_BYTES, CHUNK_HEAD};
 pub use listing::{CompleteSnapshots, Refused, list};
-use reader::{ReadDone, ReadJob, Reader};
+use reader::{ReadDone, ReadJob};
+use workers::workers;
 pub(crate) use writer::TEMPORARY;
-use writer::{Attempt, Job, Outcome, Writer, WriterEvent};
+use writer::{Attempt, Job, Outcome, WriterEvent};
 
 /// Jobs passed to the writer's thread at a time. The others wait here.
 const WRITER_JOBS_MAX: usize = 32;
@@ -296,7 +297,9 @@ impl<D: Disk> Snapshots<D> {
                 self.backlog -= bytes;
                 false
             }
-            Job::Begin(attempt, _) | Job::Finish { attempt, .. } => *attempt != ended.attempt,
+            Job::Begin(attempt, _) | Job::Hurry(attempt) | Job::Finish { attempt, .. } => {
+                *attempt != ended.attempt
+            }
             Job::Chunk(..) | Job::Abandon(_) | Job::Remove(_) => true,
         });
     }
@@ -347,6 +350,12 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
             finishing: false,
         });
         self.order(Job::Begin(attempt, slot));
+    }
+
+    fn hurry(&mut self) {
+        if let Some(writing) = &self.writing {
+            self.order(Job::Hurry(writing.attempt));
+        }
     }
 
     fn append(&mut self, mut bytes: Bytes) {
@@ -469,30 +478,4 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
         report(metrics::SNAPSHOT_READS, counts.reads);
         report(metrics::SNAPSHOT_READS_REFUSED, counts.reads_refused);
     }
-}
-
-type Workers = (Worker<Job, Outcome>, Worker<ReadJob, ReadDone>);
-
-fn workers<D: Disk>(
-    disk: &D,
-    owner: Owner,
-    seed: u64,
-    throttled: bool,
-    signal: Option<Signal>,
-) -> io::Result<Workers> {
-    let mut writer = Writer::new(disk.clone(), owner, seed, throttled);
-    let mut reader = Reader::new(disk.clone(), owner);
-    let writer = Worker::new(
-        "snapshot-writer",
-        WRITER_JOBS_MAX,
-        signal.clone(),
-        Box::new(move |jobs, done| jobs.drain(..).for_each(|job| done(writer.run(job)))),
-    )?;
-    let reader = Worker::new(
-        "snapshot-reader",
-        SNAPSHOT_READS_MAX,
-        signal,
-        Box::new(move |jobs, done| jobs.drain(..).for_each(|job| done(reader.run(&job)))),
-    )?;
-    Ok((writer, reader))
 }

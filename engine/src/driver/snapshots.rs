@@ -268,6 +268,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                 let reader = SnapshotReader::new(self.state.machine.empty());
                 self.snapshots.task = StoreTask::Receive(snapshot, Box::new(reader));
                 self.snapshots.store.begin(snapshot.slot);
+                self.snapshots.store.hurry();
             }
             Incoming::Part(bytes) => {
                 let StoreTask::Receive(_, reader) = &mut self.snapshots.task else {

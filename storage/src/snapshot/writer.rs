@@ -24,6 +24,8 @@ pub struct Attempt(pub u64);
 
 pub enum Job {
     Begin(Attempt, Slot),
+    /// Its chunks are written without pauses.
+    Hurry(Attempt),
     /// The next bytes of the body, already in their place within a chunk.
     Chunk(Attempt, AlignedBuffer, usize),
     Finish {
@@ -67,6 +69,8 @@ pub struct Writer<D: Disk> {
     seed: u64,
     /// Whether the event loop uses the same real disk, which is then left idle half of the time.
     throttled: bool,
+    /// An exception to that.
+    hurried: Option<Attempt>,
     current: Option<Current<D::File>>,
 }
 
@@ -97,6 +101,7 @@ impl<D: Disk> Writer<D> {
             owner,
             seed,
             throttled,
+            hurried: None,
             current: None,
         }
     }
@@ -106,6 +111,10 @@ impl<D: Disk> Writer<D> {
             Job::Begin(attempt, slot) => {
                 let begun = self.begin(attempt, slot);
                 self.outcome(attempt, begun)
+            }
+            Job::Hurry(attempt) => {
+                self.hurried = Some(attempt);
+                outcome(attempt, WriterEvent::Nothing)
             }
             Job::Chunk(attempt, mut buffer, bytes) => {
                 let written = self.chunk(attempt, &mut buffer, bytes);
@@ -132,6 +141,10 @@ impl<D: Disk> Writer<D> {
             }
             Job::Remove(slots) => outcome(Attempt(0), self.remove(slots)),
         }
+    }
+
+    fn rests_in(&self, attempt: Attempt) -> bool {
+        self.throttled && self.hurried != Some(attempt)
     }
 
     fn is_current(&self, attempt: Attempt) -> bool {
@@ -208,7 +221,7 @@ impl<D: Disk> Writer<D> {
         current.chunks += 1;
         current.bytes += bytes as u64;
         current.seal = add_to_seal(current.seal, crc);
-        if self.throttled {
+        if self.rests_in(attempt) {
             std::thread::sleep(started.elapsed().min(REST_MAX));
         }
         Ok(())
@@ -295,5 +308,27 @@ fn outcome(attempt: Attempt, news: WriterEvent) -> Outcome {
         bytes: 0,
         buffer: None,
         news,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_engine::ids::{ClusterId, ReplicaId};
+
+    use super::*;
+    use crate::memory::MemoryDisk;
+
+    #[test]
+    fn only_the_snapshot_that_is_hurried_is_written_without_pauses() {
+        let owner = Owner {
+            cluster: ClusterId(1),
+            replica: ReplicaId(1),
+        };
+        let mut writer = Writer::new(MemoryDisk::new(), owner, 1, true);
+        writer.run(Job::Hurry(Attempt(1)));
+        assert_eq!(
+            [1, 2].map(|nth| writer.rests_in(Attempt(nth))),
+            [false, true]
+        );
     }
 }
