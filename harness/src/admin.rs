@@ -7,6 +7,8 @@ mod snapshot;
 pub mod status;
 mod transfer;
 
+use synod_node::metrics::VOTERS;
+use synod_process::log::note;
 use synod_process::output::say;
 use synod_transport::ClientConfig;
 
@@ -15,8 +17,8 @@ use arguments::{AdminArguments, AdminCommand};
 use status::Reports;
 
 pub fn run(arguments: &AdminArguments) -> anyhow::Result<()> {
-    let config = connection::resolve(&arguments.connection)?;
     connection::block_on(async {
+        let config = connection::resolve_members(&arguments.connection).await?;
         match &arguments.command {
             AdminCommand::Status { metrics, json } => print_status(&config, *metrics, *json).await,
             AdminCommand::Transfer(wanted) => transfer::run(&config, wanted).await,
@@ -39,6 +41,16 @@ async fn print_status(config: &ClientConfig, metrics: bool, json: bool) -> anyho
         say!("{}", reports.lines())?;
     } else {
         say!("{}", reports.table())?;
+    }
+    let voters = reports
+        .values(&[VOTERS])
+        .into_iter()
+        .filter_map(|(_, values)| values[0])
+        .max();
+    if let Some(voters) = voters.filter(|voters| *voters > config.replicas.len() as u64) {
+        note!(
+            "note: not all of the {voters} members were asked; list them in the file of --config"
+        );
     }
     reports.complete()
 }

@@ -10,6 +10,7 @@ use synod_node::certificates::{Certificates, parse_cluster};
 use synod_node::client_file::{
     ClientFile, DEADLINE_MS_DEFAULT, client_config, replica_id, replicas,
 };
+use synod_node::leadership::with_added_members;
 use synod_process::failure::usage;
 use synod_process::numbers::count;
 use synod_transport::{Address, ClientConfig};
@@ -48,6 +49,15 @@ pub fn block_on(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Resul
         .build()
         .context("no runtime")?;
     runtime.block_on(work)
+}
+
+/// Like [`resolve`], for commands that contact each replica: a file may be older than some members. Flags name exactly those that are meant.
+pub async fn resolve_members(arguments: &ConnectionArguments) -> anyhow::Result<ClientConfig> {
+    let config = resolve(arguments)?;
+    match arguments.replicas.is_empty() {
+        true => with_added_members(config).await,
+        false => Ok(config),
+    }
 }
 
 /// Puts file and flags together; a flag wins.

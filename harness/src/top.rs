@@ -60,14 +60,14 @@ pub struct Look {
 }
 
 pub fn run(arguments: &TopArguments) -> anyhow::Result<()> {
-    let config = connection::resolve(&arguments.connection)?;
-    connection::block_on(watch(&config, arguments))
+    connection::block_on(watch(arguments))
 }
 
 /// Until Ctrl-C, which is how it is meant to end.
-async fn watch(config: &ClientConfig, arguments: &TopArguments) -> anyhow::Result<()> {
+async fn watch(arguments: &TopArguments) -> anyhow::Result<()> {
     interrupt::listen()?;
-    let replicas = connect(config)?;
+    let config = connection::resolve_members(&arguments.connection).await?;
+    let replicas = connect(&config)?;
     let is_live = !arguments.once && !arguments.json && std::io::stdout().is_terminal();
     let screen = is_live.then(Screen::enter).transpose()?;
     let mut before = look(&replicas).await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{Files, Replica, directory, wait_until};
+use crate::common::{Files, Finished, Replica, directory, run, wait_until};
 
 /// The files of a cluster that begins with three replicas. Nobody but the fourth one and the clients knows the fourth.
 fn files_with_a_fourth(directory: &std::path::Path) -> Files {
@@ -75,6 +75,56 @@ fn a_machine_is_replaced_while_the_cluster_works() {
         files.client(&["put", "size", "large"]).code == Some(0)
     });
     assert_eq!(files.client(&["get", "colour"]).stdout, "blue\n");
+}
+
+#[test]
+fn tools_find_a_leader_that_was_added_after_their_file_was_written() {
+    let directory = directory();
+    let files = files_with_a_fourth(directory.path());
+    let file = files.client_config().display().to_string();
+    let listed = std::fs::read_to_string(&file).expect("it was written");
+    let founders: Vec<_> = listed
+        .lines()
+        .filter(|line| !line.starts_with("4 ="))
+        .collect();
+    std::fs::write(&file, founders.join("\n")).expect("written");
+    let _replicas: Vec<_> = (1..=4).map(|id| files.start(id, true)).collect();
+    assert_eq!(files.admin(&["add", "4"]).code, Some(0));
+    wait_until("the new one leads", || {
+        files.admin(&["transfer", "--to", "4"]).code == Some(0)
+    });
+    let one = files.admin(&[
+        &format!("--replica=4=127.0.0.1:{}", files.ports[3]),
+        "status",
+    ]);
+    assert!(
+        one.stderr.contains("not all of the 4 members"),
+        "{}",
+        one.stderr
+    );
+    let has_four = |finished: Finished| finished.json()["replicas"].get(3).is_some();
+    wait_until("status has it", || {
+        has_four(files.admin(&["status", "--json"]))
+    });
+    wait_until("top has it", || {
+        has_four(run(&["top", "--config", &file, "--once", "--json"]))
+    });
+    let (target, out) = (
+        format!("synod://{file}"),
+        format!("--out={}", directory.path().display()),
+    );
+    wait_until("a load counts it", || {
+        let load = run(&[
+            "load",
+            &target,
+            &out,
+            "--outstanding=4",
+            "--seconds=1",
+            "--warmup=0",
+            "--json",
+        ]);
+        load.code == Some(0) && load.json()["replicas"] == 4
+    });
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn leadership_moves_on_request_and_a_slip_is_one_line() {
     assert_eq!(nobody.code, Some(2));
     assert_eq!(
         nobody.complaint(),
-        "synod: --to 9: the configuration has the replicas 1, 2, 3"
+        "synod: --to 9: the known replicas are 1, 2, 3"
     );
 }
 

@@ -1,4 +1,5 @@
-//! Orders to whoever leads: to hand over, and to change the members. They are repeated as long as that may help.
+//! Orders to whoever leads: to hand over, and to change the members. They are repeated as long as that may help. And who
+//! the members are now.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +8,7 @@ use synod_engine::wire::client::{
     MembersChange, MembersReply, Transfer, TransferRefusal, VoterRequest,
 };
 use synod_process::failure::Unanswered;
-use synod_transport::{Client, ClientError};
+use synod_transport::{Client, ClientConfig, ClientError};
 
 use crate::client_failure::failed;
 
@@ -19,6 +20,8 @@ const POLL: Duration = Duration::from_millis(5);
 const REPORTED_WITHIN: Duration = Duration::from_secs(2);
 /// The pause between two requests to change the members.
 const CHANGE_POLL: Duration = Duration::from_millis(50);
+/// A cluster that has a leader names its members within this time.
+const MEMBERS_MAX: Duration = Duration::from_secs(1);
 
 /// Who led, who leads next, and how long that took unless nothing was changed.
 pub struct Moved {
@@ -148,6 +151,18 @@ async fn replaced(client: &Client, leader: ReplicaId) {
     while client.leader().is_none_or(|other| other == leader) {
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Adds the members that `config` does not list, if the others report them in time.
+pub async fn with_added_members(config: ClientConfig) -> anyhow::Result<ClientConfig> {
+    let client = Client::observe(config.clone()).map_err(failed)?;
+    let until = Instant::now() + MEMBERS_MAX.min(config.deadline / 4);
+    while client.leader().is_none() && Instant::now() < until {
+        tokio::time::sleep(POLL).await;
+    }
+    let replicas = client.replicas();
+    client.close().await;
+    Ok(ClientConfig { replicas, ..config })
 }
 
 /// Waits until `next` leads, which any replica tells. Returns how long it took since `began`.

@@ -30,7 +30,7 @@ fn check_member(config: &ClientConfig, to: Option<ReplicaId>) -> anyhow::Result<
             let known: Vec<String> = ids.iter().map(|id| id.0.to_string()).collect();
             let known = known.join(", ");
             Err(usage(format!(
-                "--to {}: the configuration has the replicas {known}",
+                "--to {}: the known replicas are {known}",
                 to.0
             )))
         }

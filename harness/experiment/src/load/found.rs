@@ -9,6 +9,8 @@ use synod_load::redis::look::look;
 use synod_node::choices::{Acknowledgement, MachineChoice};
 use synod_node::client_failure::failed;
 use synod_node::client_file::ClientFile;
+use synod_node::leadership::with_added_members;
+use synod_node::metrics;
 use synod_node::status::StatusRecord;
 use synod_process::failure::{Unanswered, usage};
 use synod_process::progress::Progress;
@@ -91,7 +93,7 @@ impl Found {
     async fn cluster(path: &Path, replicated: bool) -> anyhow::Result<Found> {
         // The load process gets the paths of the certificates in a file that lies elsewhere.
         let file = ClientFile::load(&std::path::absolute(path)?)?;
-        let mut config = file.resolve()?;
+        let mut config = with_added_members(file.resolve()?).await?;
         config.deadline = STATUS_MAX;
         let replicas = config.replicas.clone();
         let client = Client::observe(config).map_err(failed)?;
@@ -116,6 +118,7 @@ impl Found {
                 path.display()
             ))
         })?;
+        let voters = leader.metrics.get(metrics::VOTERS);
         let server = Server::Cluster(ClusterTarget {
             cluster: file.cluster,
             transport: None,
@@ -125,7 +128,7 @@ impl Found {
         });
         Ok(Found {
             subject: subject(System::Synod, "", "as it was found"),
-            replicas: replicas.len() as u8,
+            replicas: voters.unwrap_or(replicas.len() as u64) as u8,
             state_machine: name,
             durability: match replicated {
                 true => Word::of(Acknowledgement::Replicated),
