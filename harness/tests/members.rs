@@ -60,6 +60,9 @@ fn a_machine_is_replaced_while_the_cluster_works() {
 
     let taken = files.admin(&["snapshot", "2", "--json"]).json();
     assert!(taken["slot"].as_u64() >= Some(1), "{taken}");
+    let all = files.admin(&["--deadline-ms", "3000", "snapshot"]);
+    assert_eq!(all.code, Some(4), "replica 1 does not answer");
+    assert!(all.stdout.contains("has a snapshot"), "{}", all.stderr);
     let clients = files.admin(&["sessions", "--json"]);
     assert_eq!(clients.code, Some(4), "replica 1 does not answer");
     let clients = clients.json();

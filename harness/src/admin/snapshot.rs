@@ -7,6 +7,7 @@ use synod_engine::ids::ReplicaId;
 use synod_node::client_failure::failed;
 use synod_node::metrics;
 use synod_process::failure::Unanswered;
+use synod_process::log::note;
 use synod_process::output::say;
 use synod_transport::{Client, ClientConfig};
 
@@ -27,9 +28,19 @@ pub async fn run(config: &ClientConfig, wanted: &SnapshotArguments) -> anyhow::R
         false => wanted.ids.iter().copied().map(ReplicaId).collect(),
     };
     let client = Client::observe(config.clone()).map_err(failed)?;
+    let mut failure = None;
     // One after the other: each costs its replica some time.
     for replica in replicas {
-        let taken = take(&client, replica, Duration::from_secs(wanted.wait)).await?;
+        let taken = match take(&client, replica, Duration::from_secs(wanted.wait)).await {
+            Ok(taken) => taken,
+            // The others still take theirs. The last failure is that of the command.
+            Err(error) => {
+                if let Some(earlier) = failure.replace(error) {
+                    note!("{earlier:#}");
+                }
+                continue;
+            }
+        };
         let (slot, bytes, took_ms) = (taken.slot, taken.bytes, taken.took.as_millis() as u64);
         let replica = replica.0;
         match wanted.json {
@@ -43,7 +54,7 @@ pub async fn run(config: &ClientConfig, wanted: &SnapshotArguments) -> anyhow::R
         }
     }
     client.close().await;
-    Ok(())
+    failure.map_or(Ok(()), Err)
 }
 
 /// Asks for a snapshot of all that the replica has applied by now, and waits for it.
