@@ -62,6 +62,11 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["run", "--seconds", "0.5"],
         &["whole seconds", "10s or 5m"],
     ),
+    (
+        &["sweep", "m.toml", "--name", "../up"],
+        &["--name ../up", "only letters"],
+    ),
+    (&["run", "--name", ".."], &["--name ..", "only letters"]),
     (&["run", "--rate", "1e3"], &["--rate", "a whole number"]),
     (
         &["run", "--linger", "500", "--system", "raft-rs"],

@@ -292,6 +292,18 @@ pub fn free_name(kind: &str, out: &Path, given: Option<&str>) -> anyhow::Result<
         let free = names.into_iter().find(|name| !out.join(name).exists());
         return Ok(free.unwrap_or(base));
     };
+    let path = out.join(plain_name(name)?);
+    if path.exists() {
+        return Err(usage(format!(
+            "--name {name}: {} exists already; results are never overwritten",
+            path.display()
+        )));
+    }
+    Ok(name.to_owned())
+}
+
+/// The value of `--name`, unless it could lead out of the folder of the results.
+pub fn plain_name(name: &str) -> anyhow::Result<&str> {
     let plain = !name.is_empty()
         && !name.starts_with('.')
         && name
@@ -302,14 +314,7 @@ pub fn free_name(kind: &str, out: &Path, given: Option<&str>) -> anyhow::Result<
             "--name {name}: only letters, digits, `-`, `_` and `.` are allowed, and no `.` at the start"
         )));
     }
-    let path = out.join(name);
-    if path.exists() {
-        return Err(usage(format!(
-            "--name {name}: {} exists already; results are never overwritten",
-            path.display()
-        )));
-    }
-    Ok(name.to_owned())
+    Ok(name)
 }
 
 #[cfg(test)]

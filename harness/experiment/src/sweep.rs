@@ -7,6 +7,7 @@ use synod_process::{command_line, toml_file};
 use synod_records::comparison::Kind;
 use synod_records::names::MATRIX;
 
+use crate::layout::plain_name;
 use crate::matrix::arguments::SweepArguments;
 use crate::matrix::{Matrix, MatrixRunner, SystemsUnderTest};
 use crate::system::Programs;
@@ -23,6 +24,7 @@ pub fn needs_hosts(arguments: &SweepArguments) -> bool {
 
 pub fn run(arguments: &SweepArguments) -> anyhow::Result<()> {
     expect_text(&arguments.places.out)?;
+    let name = arguments.name.as_deref().map(plain_name).transpose()?;
     let matrix = toml_file::read::<Matrix>(&arguments.matrix)?.with_load();
     let matrix = matrix.with_network(arguments.places.inventory.as_deref());
     matrix
@@ -32,8 +34,8 @@ pub fn run(arguments: &SweepArguments) -> anyhow::Result<()> {
         arguments.places.programs.as_deref(),
         &matrix.systems_under_test(),
     )?;
-    let name = match &arguments.name {
-        Some(name) => name.clone(),
+    let name = match name {
+        Some(name) => name.to_owned(),
         None => {
             let stem = arguments.matrix.file_stem().context("a file has a name")?;
             format!("sweep-{}", stem.to_string_lossy())
