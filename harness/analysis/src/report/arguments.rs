@@ -23,5 +23,6 @@ Examples:\n\
 \x20 synod report results                       of all runs in it; repeats under the same conditions are combined\n\
 \n\
 Writes report.html, which needs no network, plots/*.svg with their points as columns in plots/*.dat, and summary.csv. Of a\n\
-folder with several results it also writes index.html, which leads to the page of each; those that have none get one. If a file is damaged or of another version, it is\n\
+folder with several results it also writes index.html, unless --out is given. That leads to the page of each; those that\n\
+have none get one. If a file is damaged or of another version, it is\n\
 named and nothing is written. Exit codes: 0 done, 2 wrong usage or a bad file.";

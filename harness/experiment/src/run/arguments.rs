@@ -307,7 +307,7 @@ A fault is ACTION at TIME [for TIME]; times count from the start of the measured
 \x20 freeze WHO          its disk takes nothing for that long; needs root, for a file system on a loop device\n\
 \x20 slow-disk WHO       its disk stands still for 60 ms, again and again; needs root as well\n\
 \x20 block-log WHO       nobody reads its log, whose pipe is full\n\
-\x20 fill-disk WHO       its disk is full: it has to stop with exit code 3\n\
+\x20 fill-disk WHO       its writes fail with `File too large`: it has to stop with exit code 3\n\
 \x20 corrupt WHO         bytes flip in its WAL while it is stopped: it has to repair them from its peers\n\
 \x20 outdate WHO         it stays away until the others have trimmed what it lacks: it needs a snapshot\n\
 \x20 wipe WHO            it loses its data, and is restarted with --readmit\n\
