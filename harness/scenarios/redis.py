@@ -13,48 +13,12 @@ has to be on a disk. redis-server and redis-benchmark have to be installed. Need
 import argparse
 import pathlib
 import platform
-import re
-import socket
 import statistics
 import subprocess
 import tempfile
 import time
 
-REPLICAS = 3
-
-
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
-
-
-def configure(synod, folder, ports):
-    """The files of a cluster, as docs/operate.md has them."""
-    made = subprocess.run([synod, "certs", "--out", folder / "certs", "--replicas", str(REPLICAS)], capture_output=True, text=True, check=True)
-    cluster = re.search(r'"([0-9a-f]+)"', made.stdout).group(1)
-    peers = "".join(f'{number} = "127.0.0.1:{port}"\n' for number, port in enumerate(ports, 1))
-
-    def certificates(name):
-        return f'[certificates]\nca = "certs/ca.pem"\ncert = "certs/{name}.pem"\nkey = "certs/{name}.key"\n'
-
-    for number, port in enumerate(ports, 1):
-        head = f'cluster = "{cluster}"\nreplica = {number}\nlisten = "127.0.0.1:{port}"\ndata = "data-{number}"\nstate_machine = "kv"\n'
-        (folder / f"replica-{number}.toml").write_text(f"{head}[peers]\n{peers}{certificates(f'replica-{number}')}")
-    (folder / "client.toml").write_text(f'cluster = "{cluster}"\n[replicas]\n{peers}{certificates("client")}')
-
-
-def start(command, log):
-    """Starts a server and waits for the line that says that it is ready."""
-    process = subprocess.Popen(list(map(str, command)), stdout=subprocess.PIPE, stderr=log, text=True)
-    line = process.stdout.readline()
-    if not line.startswith("ready"):
-        raise SystemExit(f"{' '.join(map(str, command))} does not start: {log.name}")
-    return process
+from by_hand import REPLICAS, configure, free_ports, start
 
 
 def benchmark(port, arguments):
