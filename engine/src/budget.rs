@@ -14,7 +14,7 @@ use crate::paxos::fetches::FETCH_SLOTS_MAX;
 use crate::queries::{QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES, QUERY_QUEUES_BYTES_MAX};
 use crate::reply::REPLIES_BYTES_MAX;
 use crate::sessions::{REPLY_BYTES_MAX, SESSION_REPLY_BYTES_MAX, SESSIONS_MAX};
-use crate::snapshot::{READING_MAX, STEP_GROWTH};
+use crate::snapshot::{READING_MAX, STEP_GROWTH_BYTES_MAX};
 use crate::wire::client::LENGTH_BYTES;
 
 /// Bytes of one session in the session table, its index and the maps of admission, with the room that its queue keeps for replies.
@@ -97,7 +97,8 @@ fn of_clients(limits: &Limits) -> Lines {
 
 fn of_snapshots(limits: &Limits) -> Lines {
     // A piece holds whole entries, so it may exceed its step by one session with all its replies, or by the longest command.
-    let piece = STEP_GROWTH * limits.snapshot_step_bytes
+    let piece = STEP_GROWTH_BYTES_MAX
+        + limits.snapshot_step_bytes
         + limits.command_bytes_max.max(SESSION_REPLY_BYTES_MAX);
     // Within a turn, the sessions may reach the limit, and so may the state machine, in buffers that are half empty.
     let kept = (1 + GROWTH) * limits.snapshot_kept_bytes_max;

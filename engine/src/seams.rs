@@ -115,8 +115,8 @@ pub trait SnapshotStore {
     /// slot.
     fn begin(&mut self, slot: Slot);
 
-    /// The replica is waiting for the snapshot that has just begun, so its disk need not be spared for the log.
-    fn hurry(&mut self) {}
+    /// While a snapshot is urgent, it gets as much of the disk as the log does. Otherwise the log comes first.
+    fn set_urgent(&mut self, _is_urgent: bool) {}
 
     /// Appends to the current snapshot. Ignored after a failure.
     fn append(&mut self, bytes: Bytes);

@@ -24,10 +24,8 @@ pub use none::NoSnapshots;
 pub use reader::{RestoreError, RestoredState, SnapshotReader};
 pub use refounding::Refounding;
 pub use server::{READING_MAX, SnapshotServer};
+pub(crate) use writer::STEP_GROWTH_BYTES_MAX;
 pub use writer::{SnapshotWriter, WriteProgress, kept_bytes};
-
-/// Steps grow by this factor while overwritten items accumulate.
-pub(crate) const STEP_GROWTH: usize = 4;
 
 #[cfg(test)]
 mod tests;

@@ -12,12 +12,15 @@
 pub mod file;
 #[doc(hidden)]
 pub mod format;
+mod joined_chunks;
 mod listing;
 mod reader;
 mod workers;
 mod writer;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use synod_engine::ids::Slot;
@@ -47,8 +50,9 @@ use writer::{Attempt, Job, Outcome, WriterEvent};
 const WRITER_JOBS_MAX: usize = 32;
 /// Chunk buffers kept for reuse.
 const SPARE_BUFFERS_MAX: usize = 4;
-/// Those, the one that is being filled, and one each for the writer and the reader. All others count as backlog.
-pub(crate) const BUFFERS_BYTES_MAX: usize = (SPARE_BUFFERS_MAX + 3) * CHUNK_BYTES;
+/// Those, the one that is being filled, and the buffers of the writer and the reader. All others count as backlog.
+pub(crate) const BUFFERS_BYTES_MAX: usize =
+    (SPARE_BUFFERS_MAX + 3) * CHUNK_BYTES + joined_chunks::JOINED_BYTES_MAX;
 
 /// The snapshots in a directory, implementing the engine's [`SnapshotStore`].
 pub struct Snapshots<D: Disk> {
@@ -66,6 +70,7 @@ pub struct Snapshots<D: Disk> {
     queued: VecDeque<Job>,
     writer: Worker<Job, Outcome>,
     writer_jobs: usize,
+    is_urgent: Arc<AtomicBool>,
     spare: Vec<AlignedBuffer>,
     backlog: usize,
     reader: Worker<ReadJob, ReadDone>,
@@ -109,8 +114,9 @@ impl<D: Disk> Snapshots<D> {
         signal: Option<Signal>,
     ) -> Result<Snapshots<D>, OpenError> {
         let threads = OpenError::io("starting the threads of", disk.path(""));
-        let throttled = signal.is_some();
-        let (writer, reader) = workers(&disk, owner, seed, throttled, signal).map_err(threads)?;
+        let is_urgent = Arc::default();
+        let (writer, reader) =
+            workers(&disk, owner, seed, Arc::clone(&is_urgent), signal).map_err(threads)?;
         let (complete, refused) = list(&disk, owner)?;
         let is_ahead = |(_, origin): &&(SnapshotInfo, Origin)| *origin == Origin::Ahead;
         let ahead = complete.iter().filter(is_ahead);
@@ -126,6 +132,7 @@ impl<D: Disk> Snapshots<D> {
             queued: VecDeque::new(),
             writer,
             writer_jobs: 0,
+            is_urgent,
             spare: Vec::new(),
             backlog: 0,
             reader,
@@ -297,9 +304,7 @@ impl<D: Disk> Snapshots<D> {
                 self.backlog -= bytes;
                 false
             }
-            Job::Begin(attempt, _) | Job::Hurry(attempt) | Job::Finish { attempt, .. } => {
-                *attempt != ended.attempt
-            }
+            Job::Begin(attempt, _) | Job::Finish { attempt, .. } => *attempt != ended.attempt,
             Job::Chunk(..) | Job::Abandon(_) | Job::Remove(_) => true,
         });
     }
@@ -352,10 +357,8 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
         self.order(Job::Begin(attempt, slot));
     }
 
-    fn hurry(&mut self) {
-        if let Some(writing) = &self.writing {
-            self.order(Job::Hurry(writing.attempt));
-        }
+    fn set_urgent(&mut self, is_urgent: bool) {
+        self.is_urgent.store(is_urgent, Ordering::Relaxed);
     }
 
     fn append(&mut self, mut bytes: Bytes) {

@@ -54,6 +54,51 @@ fn a_failure_at_any_call_costs_the_attempt_only() {
     }
 }
 
+#[test]
+fn an_urgent_snapshot_has_fewer_writes_and_the_same_contents() {
+    let content = body(30, 19 * CHUNK_BODY + 100);
+    let calls = [0..0, 0..20, 3..6, 17..20].map(|urgent| {
+        let (disk, _) = two();
+        let (mut store, before) = (store(&disk), disk.changes());
+        store.begin(Slot(30));
+        for (nth, chunk) in content.chunks(CHUNK_BODY).enumerate() {
+            store.set_urgent(urgent.contains(&nth));
+            append(&mut store, chunk);
+        }
+        store.finish(checksum(&content), Origin::Replayable);
+        assert_eq!(
+            store.poll(),
+            Some(SnapshotEvent::Durable(info(30, &content)))
+        );
+        let mut again = crate::common::snapshots::store(&disk.crash(|_| false, |_| false));
+        assert!(
+            restored(&mut again) == Some((30, content.clone())),
+            "{urgent:?}"
+        );
+        disk.changes() - before
+    });
+    assert_eq!(calls.map(|each| calls[0] - each), [0, 17, 3, 2]);
+}
+
+#[test]
+fn chunks_that_fail_together_fail_their_snapshot_and_no_other() {
+    let content = body(30, 10 * CHUNK_BODY);
+    // Make, header, eight chunks, the other two.
+    for call in [2, 3] {
+        let (disk, _) = two();
+        let mut store = store(&disk);
+        store.set_urgent(true);
+        disk.inject(&[vec![Fault::None; call], vec![Fault::Io]].concat());
+        let event = write(&mut store, 30, &content);
+        assert!(
+            matches!(event, Some(SnapshotEvent::Failed { .. })),
+            "{event:?}"
+        );
+        write(&mut store, 31, &content);
+        assert!(restored(&mut store) == Some((31, content.clone())));
+    }
+}
+
 /// The engine appends nothing more while the backlog is at its limit, which may be less than a chunk.
 #[test]
 fn what_waits_for_its_chunk_to_fill_is_no_backlog() {

@@ -8,8 +8,7 @@ use crate::output::{Incoming, PartForPeer};
 use crate::replica::Input;
 use crate::seams::{Network, Origin, SnapshotEvent, SnapshotStore, StateMachine, Wal};
 use crate::snapshot::{
-    RestoredState, STEP_GROWTH, SnapshotReader, SnapshotServer, SnapshotWriter, WriteProgress,
-    kept_bytes,
+    RestoredState, SnapshotReader, SnapshotServer, SnapshotWriter, WriteProgress, kept_bytes,
 };
 use crate::state::State;
 use crate::wire::peer;
@@ -239,13 +238,11 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         snapshots.step_at = now.plus(STEP_NS);
         let limits = &self.replica.config().limits;
-        let hurry = kept_bytes(&self.state) > limits.snapshot_kept_bytes_max / STEP_GROWTH;
-        let bytes = limits.snapshot_step_bytes * if hurry { STEP_GROWTH } else { 1 };
         let durable = self.replica.durable();
         match writer.step(
             &mut self.state,
             &mut snapshots.store,
-            bytes,
+            limits.snapshot_step_bytes,
             limits,
             durable,
         ) {
@@ -268,7 +265,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                 let reader = SnapshotReader::new(self.state.machine.empty());
                 self.snapshots.task = StoreTask::Receive(snapshot, Box::new(reader));
                 self.snapshots.store.begin(snapshot.slot);
-                self.snapshots.store.hurry();
+                // This replica writes no log meanwhile, and its peers have to keep theirs.
+                self.snapshots.store.set_urgent(true);
             }
             Incoming::Part(bytes) => {
                 let StoreTask::Receive(_, reader) = &mut self.snapshots.task else {

@@ -12,7 +12,8 @@ use crate::machine::kv::KvCommand;
 use crate::members::Members;
 use crate::message::{SnapshotInfo, Value};
 use crate::metrics::Report;
-use crate::seams::{Origin, SnapshotEvent, SnapshotStore};
+use crate::reply::Reply;
+use crate::seams::{Origin, SnapshotEvent, SnapshotStore, StateMachine};
 use crate::sessions::session_id;
 use crate::state::State;
 use crate::wire::client::Request;
@@ -24,6 +25,7 @@ struct Kept {
     checksum: Option<u64>,
     origin: Option<Origin>,
     backlog: usize,
+    is_urgent: bool,
 }
 
 impl SnapshotStore for Kept {
@@ -33,6 +35,10 @@ impl SnapshotStore for Kept {
 
     fn begin(&mut self, _slot: Slot) {
         *self = Kept::default();
+    }
+
+    fn set_urgent(&mut self, is_urgent: bool) {
+        self.is_urgent = is_urgent;
     }
 
     fn append(&mut self, bytes: Bytes) {
@@ -332,4 +338,30 @@ fn a_snapshot_that_is_finished_before_the_wal_is_durable_as_far_says_so() {
         {}
         assert_eq!(store.origin, Some(origin), "{durable}");
     }
+}
+
+#[test]
+fn a_snapshot_keeps_up_with_turns_that_overwrite_much_more_than_a_step_has() {
+    fn put(state: &mut State<KvMachine>, key: u32) {
+        let (key, value) = (&key.to_le_bytes(), &[7; 10_000]);
+        let command = KvCommand::Put { key, value }.encode().expect("a short key");
+        state
+            .machine
+            .apply(&command, &mut Reply::new(&mut Vec::new(), 1));
+    }
+    let (mut state, mut store) = (State::new(KvMachine::default()), Kept::default());
+    (0..2_000).for_each(|key| put(&mut state, key));
+    let limits = Limits {
+        snapshot_kept_bytes_max: 4 << 20,
+        ..limits()
+    };
+    let mut taking = SnapshotWriter::begin(&mut state, &members(), Lsn(0), &mut store);
+    let (mut keys, mut urgencies) = ((0..2_000).rev(), Vec::new());
+    while taking.step(&mut state, &mut store, 10_000, &limits, Lsn(0)) == WriteProgress::More {
+        urgencies.push(store.is_urgent);
+        keys.by_ref().take(50).for_each(|key| put(&mut state, key));
+    }
+    assert!(store.checksum.is_some(), "it was abandoned");
+    urgencies.dedup();
+    assert_eq!(urgencies, [false, true, false]);
 }

@@ -12,6 +12,10 @@ use super::body::{Kind, Writer};
 
 /// Maximum size of one append.
 const APPEND_BYTES_MAX: usize = 1 << 20;
+/// A snapshot is urgent while more than this fraction of what may be kept for it is waiting.
+const URGENT_PART: usize = 4;
+/// Its steps then grow by the excess, up to about as much as a turn applies under full load.
+pub(crate) const STEP_GROWTH_BYTES_MAX: usize = 2 << 20;
 
 /// Writes one snapshot of the state in steps, between which commands continue to execute.
 pub struct SnapshotWriter {
@@ -67,7 +71,7 @@ impl SnapshotWriter {
     }
 
     /// Passes about `bytes_max` more bytes to the store, if the store keeps up. Data that commands have overwritten in
-    /// the meantime is kept here, up to its limit.
+    /// the meantime is kept here, up to its limit. If that accumulates, the step is longer and the store hurries.
     pub fn step<M: StateMachine>(
         &mut self,
         state: &mut State<M>,
@@ -84,6 +88,9 @@ impl SnapshotWriter {
             .sessions
             .limit_snapshot(limits.snapshot_kept_bytes_max);
         state.machine.limit_snapshot(limits.snapshot_kept_bytes_max);
+        let excess = kept_bytes(state).saturating_sub(limits.snapshot_kept_bytes_max / URGENT_PART);
+        store.set_urgent(excess > 0);
+        let bytes_max = bytes_max.saturating_add(excess.min(STEP_GROWTH_BYTES_MAX));
         if store.backlog() >= limits.snapshot_backlog_bytes_max {
             return WriteProgress::More;
         }

@@ -1,6 +1,8 @@
 //! The threads that write and read snapshot files.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use super::reader::{ReadDone, ReadJob, Reader};
 use super::writer::{Job, Outcome, Writer};
@@ -17,10 +19,10 @@ pub fn workers<D: Disk>(
     disk: &D,
     owner: Owner,
     seed: u64,
-    throttled: bool,
+    is_urgent: Arc<AtomicBool>,
     signal: Option<Signal>,
 ) -> io::Result<Workers> {
-    let mut writer = Writer::new(disk.clone(), owner, seed, throttled);
+    let mut writer = Writer::new(disk.clone(), owner, seed, signal.is_some(), is_urgent);
     let mut reader = Reader::new(disk.clone(), owner);
     let writer = Worker::new(
         "snapshot-writer",

@@ -1,6 +1,8 @@
 //! Writes and deletes snapshot files. These operations may block, so they run in the background.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use synod_engine::ids::Slot;
@@ -9,6 +11,7 @@ use synod_engine::seams::Origin;
 
 use super::file::Owner;
 use super::format::{self, Footer, Header, add_to_seal, chunk_at, footer_at, seal_chunk};
+use super::joined_chunks::JoinedChunks;
 use crate::buffer::AlignedBuffer;
 use crate::disk::{Disk, OpenMode};
 use crate::format::{PAGE, mix};
@@ -24,8 +27,6 @@ pub struct Attempt(pub u64);
 
 pub enum Job {
     Begin(Attempt, Slot),
-    /// Its chunks are written without pauses.
-    Hurry(Attempt),
     /// The next bytes of the body, already in their place within a chunk.
     Chunk(Attempt, AlignedBuffer, usize),
     Finish {
@@ -69,8 +70,8 @@ pub struct Writer<D: Disk> {
     seed: u64,
     /// Whether the event loop uses the same real disk, which is then left idle half of the time.
     throttled: bool,
-    /// An exception to that.
-    hurried: Option<Attempt>,
+    /// While this is set, the writer does not rest, and joins chunks. This is not a job, because it also concerns those that are waiting.
+    is_urgent: Arc<AtomicBool>,
     current: Option<Current<D::File>>,
 }
 
@@ -82,6 +83,7 @@ struct Current<F> {
     chunks: u64,
     bytes: u64,
     seal: u32,
+    joined: JoinedChunks,
 }
 
 /// The error, and what was being done.
@@ -95,13 +97,19 @@ fn during(what: &'static str) -> impl FnOnce(io::Error) -> WriteError {
 }
 
 impl<D: Disk> Writer<D> {
-    pub fn new(disk: D, owner: Owner, seed: u64, throttled: bool) -> Writer<D> {
+    pub fn new(
+        disk: D,
+        owner: Owner,
+        seed: u64,
+        throttled: bool,
+        is_urgent: Arc<AtomicBool>,
+    ) -> Writer<D> {
         Writer {
             disk,
             owner,
             seed,
             throttled,
-            hurried: None,
+            is_urgent,
             current: None,
         }
     }
@@ -111,10 +119,6 @@ impl<D: Disk> Writer<D> {
             Job::Begin(attempt, slot) => {
                 let begun = self.begin(attempt, slot);
                 self.outcome(attempt, begun)
-            }
-            Job::Hurry(attempt) => {
-                self.hurried = Some(attempt);
-                outcome(attempt, WriterEvent::Nothing)
             }
             Job::Chunk(attempt, mut buffer, bytes) => {
                 let written = self.chunk(attempt, &mut buffer, bytes);
@@ -141,10 +145,6 @@ impl<D: Disk> Writer<D> {
             }
             Job::Remove(slots) => outcome(Attempt(0), self.remove(slots)),
         }
-    }
-
-    fn rests_in(&self, attempt: Attempt) -> bool {
-        self.throttled && self.hurried != Some(attempt)
     }
 
     fn is_current(&self, attempt: Attempt) -> bool {
@@ -198,6 +198,7 @@ impl<D: Disk> Writer<D> {
             chunks: 0,
             bytes: 0,
             seal: 0,
+            joined: JoinedChunks::default(),
         });
         written.map_err(during("writing"))
     }
@@ -215,13 +216,16 @@ impl<D: Disk> Writer<D> {
         let number = current.chunks;
         let memory = buffer.as_mut_slice();
         let (total, crc) = seal_chunk(memory, current.header.nonce, number, bytes);
-        self.disk
-            .write_at(&current.file, chunk_at(number), &memory[..total])
+        let is_urgent = self.is_urgent.load(Ordering::Relaxed);
+        let write = |at, chunks: &[u8]| self.disk.write_at(&current.file, at, chunks);
+        current
+            .joined
+            .add(chunk_at(number), &memory[..total], is_urgent, write)
             .map_err(during("writing"))?;
         current.chunks += 1;
         current.bytes += bytes as u64;
         current.seal = add_to_seal(current.seal, crc);
-        if self.rests_in(attempt) {
+        if self.throttled && !is_urgent {
             std::thread::sleep(started.elapsed().min(REST_MAX));
         }
         Ok(())
@@ -237,7 +241,7 @@ impl<D: Disk> Writer<D> {
         if !self.is_current(attempt) {
             return WriterEvent::Nothing;
         }
-        let Some(current) = self.current.take() else {
+        let Some(mut current) = self.current.take() else {
             return WriterEvent::Nothing;
         };
         let footer = Footer {
@@ -251,9 +255,11 @@ impl<D: Disk> Writer<D> {
         let mut page = AlignedBuffer::new(PAGE);
         footer.encode(&current.header, page.as_mut_slice());
         let at = footer_at(current.bytes);
-        let written = self
-            .disk
-            .write_at(&current.file, at, page.as_ref())
+        let write = |at, pages: &[u8]| self.disk.write_at(&current.file, at, pages);
+        let written = current
+            .joined
+            .flush(write)
+            .and_then(|()| write(at, page.as_ref()))
             .map_err(during("writing"))
             .and_then(|()| self.disk.sync(&current.file).map_err(during("syncing")))
             .and_then(|()| {
@@ -308,27 +314,5 @@ fn outcome(attempt: Attempt, news: WriterEvent) -> Outcome {
         bytes: 0,
         buffer: None,
         news,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use synod_engine::ids::{ClusterId, ReplicaId};
-
-    use super::*;
-    use crate::memory::MemoryDisk;
-
-    #[test]
-    fn only_the_snapshot_that_is_hurried_is_written_without_pauses() {
-        let owner = Owner {
-            cluster: ClusterId(1),
-            replica: ReplicaId(1),
-        };
-        let mut writer = Writer::new(MemoryDisk::new(), owner, 1, true);
-        writer.run(Job::Hurry(Attempt(1)));
-        assert_eq!(
-            [1, 2].map(|nth| writer.rests_in(Attempt(nth))),
-            [false, true]
-        );
     }
 }
