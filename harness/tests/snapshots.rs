@@ -225,3 +225,16 @@ fn a_disk_without_room_for_a_snapshot_costs_the_attempt_only() {
     assert_eq!(number_of(&files, (from - 1) % 48), (from - 1).to_string());
     assert_eq!(replica.stop(), Some(0));
 }
+
+#[test]
+fn a_snapshot_that_commands_have_outrun_is_reported_with_the_remedy() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let limits = "snapshot_kept_bytes_max = 1\nsnapshot_step_bytes = 1\n[storage]";
+    files.configure(&TABLES.replace("[storage]", limits));
+    let _replica = files.start(1, true);
+    wait_until("nothing is said", || {
+        write(&files, 0, 200, 200);
+        log_of(&files, 1).contains("raise limits.snapshot_kept_bytes_max")
+    });
+}

@@ -95,6 +95,11 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.snapshots.dispose = dispose;
     }
 
+    /// How many snapshots were abandoned because commands overwrote too much. The log is not trimmed while that goes on.
+    pub fn snapshots_over_limit(&self) -> u64 {
+        self.snapshots.counters.over_limit
+    }
+
     /// Runs first in a turn, to handle what the store has finished. A state received from a peer replaces this
     /// replica's own here, between two turns.
     pub(super) fn take_from_store(&mut self, now: Time) {

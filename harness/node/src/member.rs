@@ -37,6 +37,8 @@ use crate::turn_watch::TurnWatch;
 
 /// A disk may take so long for what was written last. Whoever told the replica to end waits for it.
 const FINISH_MAX: Duration = Duration::from_secs(3);
+/// Snapshots may be abandoned every second for as long as a load lasts.
+const WARNING_PAUSE_NS: u64 = 60_000_000_000;
 /// A write that the kernel has begun can't be taken back. Until it ends, no other process may open the data directory.
 const WAITS_FOR_DISK: &str = "this replica serves nobody any more, and waits for its disk: it ends when the writes that have begun \
                               are finished or have failed";
@@ -58,6 +60,8 @@ pub struct Member<N: Network, M: StateMachine> {
     watch: TurnWatch,
     leader_log: LeaderLog,
     catch_up: CatchUpWatch,
+    /// How many abandoned snapshots the operator has been warned of, and when the next warning may come.
+    told_over_limit: (u64, Time),
     /// Present if its metrics are served.
     scrapes: Option<Scrapes>,
     /// It was told to end while it led.
@@ -129,6 +133,7 @@ pub fn open<N: Links, S, M: StateMachine + Send + 'static>(
             watch: TurnWatch::new(),
             leader_log: LeaderLog::new(),
             catch_up: CatchUpWatch::default(),
+            told_over_limit: (0, Time(0)),
             scrapes,
             is_retiring: false,
         },
@@ -244,6 +249,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
             .end(|metric, micros| driver.note_metric(metric, micros));
         self.leader_log.note(self.driver.replica());
         self.watch_catch_up(now);
+        self.watch_snapshots(now);
         self.answer_scrapes();
         if let Some(divergence) = self.driver.take_divergence() {
             tracing::error!("{divergence}");
@@ -356,6 +362,18 @@ impl<N: Network, M: StateMachine> Member<N, M> {
         if let Some(longest_us) = self.catch_up.take_longest_us() {
             self.driver
                 .note_metric(metrics::LONGEST_CATCH_UP_US, longest_us);
+        }
+    }
+
+    fn watch_snapshots(&mut self, now: Time) {
+        let count = self.driver.snapshots_over_limit();
+        let (told, quiet_until) = self.told_over_limit;
+        if count > told && now >= quiet_until {
+            self.told_over_limit = (count, now.plus(WARNING_PAUSE_NS));
+            tracing::warn!(
+                "a snapshot was abandoned ({count} so far), because commands overwrite the state faster than the disk takes \
+                 it; the log grows until one is finished: raise limits.snapshot_kept_bytes_max"
+            );
         }
     }
 
