@@ -2,9 +2,10 @@
 
 use anyhow::Context;
 use synod_engine::machine::kv::KvCommand;
+use synod_engine::wire::client::LENGTH_BYTES;
 use synod_records::load_file::{Load, LoadFile};
 use synod_records::verdict::ClientAccount;
-use synod_transport::client::Arrived;
+use synod_transport::client::{Arrived, OUTSTANDING_BYTES_MAX};
 use synod_verify::answers::Adder;
 
 use crate::client_loop::ClientEnd;
@@ -29,7 +30,7 @@ pub async fn write_all_keys(file: &LoadFile) -> anyhow::Result<ClientEnd> {
     let mut workload = Workload::for_each_key(file.payload_bytes, TAG, file.seed);
     let (mut left, mut acknowledged) = (KEYS_MAX as u32, 0);
     let mut answers = Adder::new(1);
-    let mut room = OUTSTANDING;
+    let mut room = outstanding(file.payload_bytes);
     while acknowledged < KEYS_MAX {
         while room > 0 && left > 0 {
             let count = room.min(left).min(workload.run_commands_max());
@@ -61,6 +62,12 @@ pub async fn write_all_keys(file: &LoadFile) -> anyhow::Result<ClientEnd> {
     })
 }
 
+/// Fewer long values fit within a client's limit.
+fn outstanding(payload_bytes: u32) -> u32 {
+    let fitting = OUTSTANDING_BYTES_MAX / (LENGTH_BYTES + payload_bytes as usize);
+    OUTSTANDING.min(fitting as u32)
+}
+
 /// Removes what an earlier load has left under the keys of a history, which begins with none.
 pub async fn forget_history(file: &LoadFile) -> anyhow::Result<()> {
     let keys = operation_log::keys(file.clients);
@@ -89,4 +96,17 @@ pub async fn forget_history(file: &LoadFile) -> anyhow::Result<()> {
     }
     client.close().await;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_more_is_written_at_a_time_than_a_client_takes() {
+        assert_eq!(
+            [128, 16 << 10, 1 << 20].map(outstanding),
+            [4_096, 4_095, 63]
+        );
+    }
 }
