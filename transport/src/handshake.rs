@@ -124,13 +124,14 @@ impl HandshakeError {
         }
     }
 
-    /// Whether the caller itself ended the connection during TLS. It has been successful with another one, or will try
-    /// again.
+    /// Whether the caller itself ended the connection before its Hello, without a complaint. It has been successful with
+    /// another one, or will try again.
     pub fn is_withdrawn(&self) -> bool {
         match self {
             HandshakeError::Connection(ConnectionError::ConnectionClosed(close)) => {
                 close.error_code == TransportErrorCode::APPLICATION_ERROR
             }
+            HandshakeError::Connection(error) => close::is_farewell(error),
             _ => false,
         }
     }
@@ -430,4 +431,21 @@ pub fn peer_certificate(connection: &Connection) -> Option<CertificateDer<'stati
         .downcast::<Vec<CertificateDer<'static>>>()
         .ok()?;
     chain.first().cloned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_caller_that_just_leaves_after_tls_was_not_refused() {
+        let is_withdrawn = |code: CloseCode| {
+            let close = quinn::ApplicationClose {
+                error_code: (code as u32).into(),
+                reason: Default::default(),
+            };
+            HandshakeError::Connection(ConnectionError::ApplicationClosed(close)).is_withdrawn()
+        };
+        assert!(is_withdrawn(CloseCode::Shutdown) && !is_withdrawn(CloseCode::Certificate));
+    }
 }
