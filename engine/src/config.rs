@@ -145,7 +145,7 @@ pub struct Limits {
     pub snapshot_distance_bytes: u64,
     /// Bytes of WAL that are kept although snapshots cover them, for peers that were away for a while.
     pub log_kept_bytes: u64,
-    /// Bytes of a snapshot written in one step between two turns.
+    /// Bytes of a snapshot written in one step between two turns. Steps of an urgent one have up to 2 MiB more.
     pub snapshot_step_bytes: usize,
     /// Bytes that commands may overwrite while a snapshot is being taken. Beyond that it is abandoned and retried
     /// later.
@@ -156,7 +156,7 @@ pub struct Limits {
     pub snapshot_part_bytes: u32,
     /// Bytes of snapshots sent per second, to all peers together.
     pub snapshot_bytes_per_s: u64,
-    /// Bytes of WAL that may be retained for a peer that is receiving a snapshot.
+    /// Bytes of WAL that may be retained for a peer that is receiving a snapshot, or fetching the slots after it.
     pub snapshot_pin_bytes_max: u64,
     /// Slots between comparisons of the replicas' states.
     pub state_hash_slots: u64,

@@ -4,7 +4,7 @@
 //! have a snapshot more often, while the log keeps the same length.
 //!
 //! The trim floor never passes the older of the two newest snapshots, and never waits for a peer that is slow or gone (Paxos
-//! Made Moderately Complex, §4.2, trims by the slowest). Only a peer that is receiving a snapshot holds it back, within
+//! Made Moderately Complex, §4.2, trims by the slowest). The exception is a peer that catches up from a snapshot. It holds it back, within
 //! limits: that peer needs the slots after the snapshot next, and would otherwise start over forever (openraft#1706,
 //! braft#423).
 
@@ -198,7 +198,7 @@ impl Retention {
         self.want(slot);
     }
 
-    /// Slots below the returned one are not needed here, nor by a peer that is receiving a snapshot.
+    /// Slots below the returned one are not needed here, nor by a peer that is catching up from a snapshot.
     pub fn floor(&mut self, now: Time, config: &Config, appended_bytes: u64) -> Slot {
         let kept_bytes = config.limits.log_kept_bytes;
         let oldest_pin = self.pins.iter().map(|pin| pin.slot).min();
