@@ -225,7 +225,10 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         if self.read_back.is_some() || self.queries.is_due() || self.can_take_kept() {
             return Time::default();
         }
-        let others = [self.snapshots.wake_at(), self.status.deadline()];
+        let postponed = self
+            .turned_at
+            .and_then(|at| self.queries.postponed_until(at));
+        let others = [self.snapshots.wake_at(), self.status.deadline(), postponed];
         let replica = self.replica.deadline();
         others.into_iter().flatten().fold(replica, Time::min)
     }

@@ -5,6 +5,7 @@
 //! that its client has under way: only those answered before are certain to be seen.
 
 mod open_parts;
+mod postponing;
 
 use std::collections::{HashSet, VecDeque};
 
@@ -28,7 +29,7 @@ pub const QUERIES_WAITING_BYTES_MAX: usize = 16 << 20;
 pub const QUERY_COST_BYTES: usize = 32;
 /// The least that a run costs. It has an entry in a queue, and each of the queues keeps the room that it once needed.
 const RUN_COST_BYTES_MIN: usize = 256;
-/// The memory of the four queues themselves.
+/// The memory of the four long queues themselves.
 pub(crate) const QUERY_QUEUES_BYTES_MAX: usize =
     4 * (QUERIES_WAITING_BYTES_MAX / RUN_COST_BYTES_MIN) * size_of::<(Following, Run)>();
 /// Queries answered in one turn, which takes about a millisecond. The others wait for the next one, and heartbeats leave in
@@ -58,6 +59,8 @@ pub struct QueryQueue {
     following: VecDeque<(Following, Run)>,
     /// Those that may be answered now.
     ready: VecDeque<Run>,
+    /// Those that may be answered too, but whose clients have yet to take earlier answers. They are older than all ready ones of these.
+    postponed: VecDeque<Run>,
     /// What they all cost.
     bytes: usize,
     /// In which frames are built.
@@ -79,6 +82,8 @@ pub struct Counters {
     pub early: u64,
     /// Queries that such a leader could answer only afterwards.
     pub deferred: u64,
+    /// Queries that waited until their client had taken earlier answers.
+    pub postponed: u64,
     /// Queries refused.
     pub refused: u64,
 }
@@ -113,6 +118,8 @@ struct Run {
     bytes: usize,
     /// What the leader that took them in must have applied before it answers.
     after: Slot,
+    /// When they were first postponed.
+    postponed_at: Option<Time>,
 }
 
 impl QueryQueue {
@@ -131,6 +138,7 @@ impl QueryQueue {
             queries,
             bytes,
             after: self.told,
+            postponed_at: None,
         };
         match wait {
             Wait::Nothing => self.ready.push_back(run),

@@ -204,6 +204,11 @@ pub trait Network {
     /// Disconnects a client that violates the protocol. Frames it has already sent may still arrive.
     fn expel(&mut self, client: ClientId);
 
+    /// Whether so many replies wait for this client that further answers to its queries had better not be made yet.
+    fn has_reply_backlog(&self, _client: ClientId) -> bool {
+        false
+    }
+
     /// Sends a frame to every connected client, and to every client that connects later as its first frame, until the
     /// next announcement.
     fn announce(&mut self, frame: Bytes);

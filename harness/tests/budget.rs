@@ -1,6 +1,7 @@
 //! The memory budget that a replica prints holds for the whole process: clients by the hundred ask for long values, and
 //! read none of them.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::common::{Files, Replica, block_on, directory, one_at_a_time, wait_until};
@@ -8,8 +9,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::ids::{ClusterId, CommandNumber, ReplicaId, SessionId};
 use synod_engine::machine::kv::KvCommand;
 use synod_engine::wire::client::{ClientMessage, Request, ServerMessage};
-use synod_node::metrics;
-use synod_transport::{Identity, RawClient};
+use synod_node::{ClientFile, metrics};
+use synod_transport::{Client, Identity, RawClient};
+use tokio::task::JoinSet;
 
 const CLIENTS: usize = 200;
 /// Nearly the longest there may be.
@@ -154,4 +156,33 @@ fn a_replica_whose_replies_nobody_reads_stays_within_its_budget() {
     // It still serves who behaves.
     let got = files.repl("get long\n");
     assert_eq!(got.stdout.trim_end().len(), VALUE_BYTES, "{}", got.stderr);
+}
+
+#[test]
+fn a_client_may_ask_for_more_than_its_queue_holds_if_it_reads_the_answers() {
+    let (_turn, directory) = (one_at_a_time(), directory());
+    let files = Files::make(directory.path(), 1);
+    let _replica = files.start(1, true);
+    let put = files.repl(&format!("put long {}\n", "x".repeat(VALUE_BYTES)));
+    assert_eq!(put.stdout, "ok\n", "{}", put.stderr);
+    let config = ClientFile::read(files.client_config()).and_then(|file| file.config());
+    block_on(async {
+        let client = Arc::new(Client::observe(config.expect("it was written")).expect("a client"));
+        let ask = |_| {
+            let (client, get) = (
+                Arc::clone(&client),
+                KvCommand::Get { key: b"long" }.encode(),
+            );
+            async move {
+                client
+                    .query(get.expect("a short key"))
+                    .await
+                    .map(|reply| reply.len())
+            }
+        };
+        for length in (0..400).map(ask).collect::<JoinSet<_>>().join_all().await {
+            assert_eq!(length.expect("an answer"), 1 + VALUE_BYTES);
+        }
+    });
+    assert_eq!(files.counter(1, metrics::GATEWAY_SLOW_CLIENTS), Some(0));
 }

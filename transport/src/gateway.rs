@@ -170,6 +170,13 @@ impl Gateway {
         self.inbox.push_client_gone(id);
     }
 
+    /// Whether many replies wait for this client. Mostly not even all clients together have that many.
+    pub fn has_reply_backlog(&self, client: ClientId) -> bool {
+        let bytes = self.limits.client_backlog_bytes();
+        let own = || Some(self.lock().clients.get(&client)?.queue.bytes());
+        self.queued.bytes() >= bytes && own() >= Some(bytes)
+    }
+
     /// Fails if the client is too slow. No reply may be skipped silently, so the client is disconnected instead.
     fn push(&self, link: &ClientLink, frame: &Bytes) -> Result<Option<Arc<OutQueue>>, ()> {
         match link.queue.push(frame, &Bytes::new()) {

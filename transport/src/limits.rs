@@ -136,6 +136,11 @@ impl Limits {
             .max(self.clients_max * CLIENT_WINDOW_BYTES_MIN)
     }
 
+    /// The queries of a client wait while it has this many bytes of replies to take. By default, the answers of one more turn still fit.
+    pub(crate) fn client_backlog_bytes(&self) -> usize {
+        self.client_queue_bytes_max / 4
+    }
+
     /// The QUIC window for another client if `clients` of them have `granted_bytes`: a part of what remains after
     /// reserving the minimum for every client that may still connect.
     pub fn client_window_bytes(&self, clients: usize, granted_bytes: usize) -> usize {

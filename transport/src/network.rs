@@ -147,6 +147,10 @@ impl Network for QuicNetwork {
         self.mesh.gateway.expel(client);
     }
 
+    fn has_reply_backlog(&self, client: ClientId) -> bool {
+        self.mesh.gateway.has_reply_backlog(client)
+    }
+
     fn announce(&mut self, frame: Bytes) {
         self.dirty.extend(self.mesh.gateway.announce(frame));
     }

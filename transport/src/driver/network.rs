@@ -293,6 +293,10 @@ impl Network for DirectNetwork {
         self.endpoint.expel(client);
     }
 
+    fn has_reply_backlog(&self, client: ClientId) -> bool {
+        self.endpoint.has_reply_backlog(client)
+    }
+
     fn announce(&mut self, frame: Bytes) {
         self.endpoint.announce(frame);
     }

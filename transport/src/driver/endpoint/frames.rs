@@ -67,6 +67,21 @@ impl Endpoint {
         }
     }
 
+    /// Whether many replies wait for this client. Mostly not even all clients together have that many.
+    pub fn has_reply_backlog(&self, client: ClientId) -> bool {
+        let bytes = self.limits.client_backlog_bytes();
+        let own = || self.queued_bytes(self.clients.connection(client)?);
+        self.clients.queued.bytes() >= bytes && own() >= Some(bytes)
+    }
+
+    /// Of the replies that wait on a connection, if it is that of a client.
+    fn queued_bytes(&self, at: usize) -> Option<usize> {
+        match &self.connections.get(at)?.stage {
+            Stage::Client(client) => Some(client.out.bytes()),
+            _ => None,
+        }
+    }
+
     fn push_reply(&mut self, at: usize, frame: &Bytes) {
         let connection = self.connections.get_mut(at);
         let stage = connection.map(|connection| &mut connection.stage);
@@ -90,10 +105,7 @@ impl Endpoint {
         if bytes <= bytes_max {
             return;
         }
-        let queue = |at| match &self.connections.get(at)?.stage {
-            Stage::Client(client) => Some((at, client.out.bytes())),
-            _ => None,
-        };
+        let queue = |at| Some((at, self.queued_bytes(at)?));
         let queues = self.clients.connections().into_iter().filter_map(queue);
         for at in slow_clients::to_disconnect(queues, bytes, bytes_max) {
             self.too_slow(at, "all clients, and most of them for this one", bytes_max);
