@@ -133,6 +133,11 @@ impl<'de> Deserialize<'de> for Address {
     }
 }
 
+/// Whether two addresses are equal. A socket for both families represents IPv4 addresses as mapped IPv6 addresses.
+pub(crate) fn same(one: SocketAddr, two: SocketAddr) -> bool {
+    one.port() == two.port() && one.ip().to_canonical() == two.ip().to_canonical()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use synod_engine::ids::ReplicaId;
 
+use crate::address::same;
 use crate::limits::Limits;
 
 /// While the gateway is full, peers from unknown addresses, and clients that are to be told why they are refused, can
@@ -27,7 +28,7 @@ pub struct HandshakeLimiter {
 
 #[derive(Default)]
 struct State {
-    /// The last known or expected addresses of the peers that dial this replica.
+    /// The last known or expected addresses of the peers.
     peers: HashMap<ReplicaId, [Option<SocketAddr>; 2]>,
     known: Occupancy,
     strangers: Occupancy,
@@ -79,7 +80,7 @@ pub struct HandshakePermit {
 }
 
 impl HandshakeLimiter {
-    /// `peers` are those that dial this replica.
+    /// `peers` are those that may dial or invite this replica.
     pub fn new(
         limits: Limits,
         peers: impl Iterator<Item = (ReplicaId, Option<SocketAddr>)>,
@@ -200,11 +201,6 @@ impl Drop for HandshakePermit {
             taken.of_network.remove(&self.network);
         }
     }
-}
-
-/// A socket for both families represents IPv4 addresses as mapped IPv6 addresses.
-fn same(one: SocketAddr, two: SocketAddr) -> bool {
-    one.port() == two.port() && one.ip().to_canonical() == two.ip().to_canonical()
 }
 
 /// The range of addresses that a single caller can easily obtain: one IPv4 address, or an IPv6 /64.

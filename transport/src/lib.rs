@@ -41,6 +41,7 @@ mod hello;
 mod holder;
 mod identity;
 mod inbox;
+mod invitation;
 mod limits;
 mod link;
 mod link_history;
@@ -149,7 +150,8 @@ pub struct TransportConfig {
 
 impl TransportConfig {
     /// Whether this replica initiates the connection to `peer`. A founding member connects to those with higher ids. Who
-    /// is added later connects to everyone before it, because they were not told its address.
+    /// is added later connects to everyone before it, because they were not told its address. Where the one that dials
+    /// lacks the address all the same, it gets an [`invitation`].
     pub(crate) fn dials(&self, peer: ReplicaId) -> bool {
         match self.replica.max(peer).0 > self.founders {
             true => peer < self.replica,
@@ -157,14 +159,28 @@ impl TransportConfig {
         }
     }
 
-    /// The replicas that initiate their connections to this one, with their addresses as far as they are known.
-    pub(crate) fn callers(&self) -> Vec<(ReplicaId, Option<SocketAddr>)> {
-        let listed = self.peers.iter().filter(|(peer, _)| !self.dials(*peer));
-        let listed = listed.map(|(peer, address)| (*peer, address.socket()));
-        let later = self.founders.max(self.replica.0) + 1..=REPLICAS_MAX;
-        let later = later.map(|id| (ReplicaId(id), None));
-        let is_new = |(id, _): &(ReplicaId, _)| self.peers.iter().all(|(peer, _)| peer != id);
-        listed.chain(later.filter(is_new)).collect()
+    /// The replicas that initiate their connections to this one.
+    pub(crate) fn diallers(&self) -> Vec<ReplicaId> {
+        let others = self.others().map(|(peer, _)| peer);
+        others.filter(|peer| !self.dials(*peer)).collect()
+    }
+
+    /// From where the others call or invite, as far as that is known without a lookup.
+    pub(crate) fn callers(&self) -> impl Iterator<Item = (ReplicaId, Option<SocketAddr>)> {
+        self.others()
+            .map(|(peer, address)| (peer, address.and_then(Address::socket)))
+    }
+
+    /// Every replica that may become a peer, with its address if it is listed.
+    pub(crate) fn others(&self) -> impl Iterator<Item = (ReplicaId, Option<&Address>)> {
+        let listed = self
+            .peers
+            .iter()
+            .map(|(peer, address)| (*peer, Some(address)));
+        let is_unlisted =
+            |id: &ReplicaId| *id != self.replica && self.peers.iter().all(|(peer, _)| peer != id);
+        let unlisted = (1..=REPLICAS_MAX).map(ReplicaId).filter(is_unlisted);
+        listed.chain(unlisted.map(|id| (id, None)))
     }
 }
 

@@ -1,11 +1,13 @@
 //! The link to one peer, with three lanes in each direction. It continues to exist when the connection is replaced.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quinn::{Connection, ConnectionStats, SendStream};
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use synod_engine::wire::{Frame, Lane};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::close::{self, CloseCode};
@@ -31,6 +33,8 @@ pub struct Link {
     /// The limits in this replica's configuration.
     terms: Terms,
     log: RateLimitedLog,
+    /// From where the peer has last invited a call.
+    pub invitation: watch::Sender<Option<SocketAddr>>,
 }
 
 struct Current {
@@ -68,6 +72,7 @@ impl Link {
             limits,
             terms,
             log: RateLimitedLog::default(),
+            invitation: watch::Sender::default(),
         }
     }
 
@@ -286,10 +291,7 @@ pub fn links(
     if !in_range(config.replica) {
         return Err(TransportError::ReplicaIds(config.replica));
     }
-    let listed = config.peers.iter().map(|(peer, _)| *peer);
-    let callers = config.callers().into_iter().map(|(peer, _)| peer);
-    let later = callers.filter(|caller| config.peers.iter().all(|(peer, _)| peer != caller));
-    for peer in listed.chain(later) {
+    for (peer, _) in config.others() {
         let at = usize::from(peer.0);
         if !in_range(peer) || peer == config.replica || links[at].is_some() {
             return Err(TransportError::ReplicaIds(peer));

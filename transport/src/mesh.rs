@@ -1,12 +1,11 @@
-//! All connections of a replica. It connects to peers with a higher id, and accepts connections from the other peers
-//! and from clients.
+//! All connections of a replica. It dials some peers, and accepts connections from the others and from clients.
 //!
-//! Two replicas share a single connection, initiated by the one with the lower id. In this way acknowledgements travel
-//! together with data instead of in separate packets.
+//! Two replicas share a single connection. In this way acknowledgements travel together with data instead of in separate packets.
+
+mod dialling;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use quinn::{Connecting, Connection, Endpoint, Incoming};
 use synod_engine::ids::ReplicaId;
@@ -15,23 +14,21 @@ use tokio::task::JoinSet;
 
 use crate::TransportConfig;
 use crate::TransportError;
-use crate::backoff::{self, Backoff};
 use crate::calls::{Call, Calls, Origin};
 use crate::close::CloseCode;
 use crate::counters::Counters;
 use crate::endpoint;
 use crate::gateway::Gateway;
 use crate::handshake::{
-    self, HandshakeError, Local, PeerConnection, accept_client, accept_peer, bounded, encrypted,
-    greet_peer,
+    self, HandshakeError, Local, accept_client, accept_peer, bounded, encrypted,
 };
 use crate::handshake_limiter::{HandshakeLimiter, HandshakePermit, HandshakeRequest, Verdict};
 use crate::identity::Identity;
 use crate::inbox::InboxShared;
+use crate::invitation;
 use crate::limits::Limits;
 use crate::link::{Link, links};
 use crate::link_report::LinkReport;
-use crate::lookup::Lookup;
 use crate::metrics;
 use crate::rate_limited_log::{self, RateLimitedLog};
 use crate::renewal::Renewable;
@@ -41,13 +38,8 @@ use crate::version::{Role, Version};
 
 /// The number of refusals before other tasks get a turn.
 const REFUSALS_IN_A_ROW: u32 = 16;
-/// The interval between attempts to reach one peer that does not answer. On a path for which the timers are suitable,
-/// the first attempt is answered before the second.
-const CALLS_AT_A_TIME: u32 = 5;
 /// Connections of neither a client nor a link. Quinn keeps a failed handshake for up to a minute after its permit is gone.
 const UNUSED_MAX: usize = 256;
-/// The interval between lookups of the peers that initiate their connections to this replica.
-const EXPECT_AGAIN: Duration = Duration::from_secs(10);
 
 pub struct Mesh {
     endpoint: Endpoint,
@@ -96,7 +88,6 @@ impl Mesh {
         )?;
         let calling = (Role::Peer, local.version);
         let dialling = endpoint::client_config(&config.identity, calling, config.mtu_max)?;
-        let diallers = config.callers();
         Ok(Mesh {
             endpoint,
             socket,
@@ -109,10 +100,10 @@ impl Mesh {
             limits: config.limits.clone(),
             seed: config.seed,
             links,
-            diallers: diallers.iter().map(|(peer, _)| *peer).collect(),
+            diallers: config.diallers(),
             limiter: Arc::new(HandshakeLimiter::new(
                 config.limits.clone(),
-                diallers.into_iter(),
+                config.callers(),
             )),
             gateway: Gateway::new(
                 Arc::clone(inbox),
@@ -148,114 +139,6 @@ impl Mesh {
         report(metrics::CERTIFICATE_EXPIRES_S, self.identity().expires_in());
         let otherwise = links().filter(|link| link.has_other_limits()).count();
         report(metrics::LINKS_WITH_OTHER_LIMITS, otherwise as u64);
-    }
-
-    /// Maintains the link to a peer to which this replica initiates the connection.
-    pub async fn keep_dialling(self: Arc<Mesh>, peer: ReplicaId, mut lookup: Lookup) {
-        let link = Arc::clone(self.link(peer).expect("every peer has a link"));
-        let mut backoff = Backoff::new(self.seed ^ (u64::from(peer.0) << 32));
-        loop {
-            let delay_max = match self.dial(peer, &mut lookup).await {
-                Ok(connection) => {
-                    backoff.reset();
-                    link.run(connection).await;
-                    backoff::DELAY_MAX
-                }
-                Err(error) => {
-                    self.counters.handshake_failures.add(1);
-                    let why = rate_limited_log::words(&error);
-                    link.log().warn(format!(
-                        "cannot reach replica {} at {}: {why}",
-                        peer.0,
-                        lookup.address()
-                    ));
-                    // After a timeout the next attempt follows soon, so that a restarted peer is found quickly.
-                    if matches!(error, HandshakeError::TimedOut(_)) {
-                        backoff.reset();
-                    }
-                    match error.is_lasting() {
-                        true => backoff::PEER_REFUSED_DELAY_MAX,
-                        false => backoff::DELAY_MAX,
-                    }
-                }
-            };
-            tokio::time::sleep(backoff.next(delay_max)).await;
-        }
-    }
-
-    /// Keeps track of the address of a peer that initiates the connection, in case it has a host name and moves.
-    pub async fn keep_expecting(self: Arc<Mesh>, peer: ReplicaId, mut lookup: Lookup) {
-        loop {
-            if let Ok(addresses) = lookup.addresses().await {
-                self.limiter.expect_address(peer, addresses[0]);
-            }
-            tokio::time::sleep(EXPECT_AGAIN).await;
-        }
-    }
-
-    /// Tries every address of the peer.
-    async fn dial(
-        &self,
-        peer: ReplicaId,
-        lookup: &mut Lookup,
-    ) -> Result<PeerConnection, HandshakeError> {
-        let mut failed = None;
-        for address in lookup.addresses().await? {
-            match self.dial_at(peer, address).await {
-                Ok(connection) => {
-                    lookup.reached(address);
-                    return Ok(connection);
-                }
-                Err(error) => failed = Some(error),
-            }
-        }
-        Err(failed.expect("a lookup finds at least one address"))
-    }
-
-    async fn dial_at(
-        &self,
-        peer: ReplicaId,
-        address: SocketAddr,
-    ) -> Result<PeerConnection, HandshakeError> {
-        let dialling = {
-            let credentials = self.credentials.lock();
-            credentials
-                .expect("no holder of credentials panics")
-                .dialling
-                .clone()
-        };
-        let connection = self.call(&dialling, peer, address).await?;
-        bounded(
-            &connection,
-            self.local.timeout,
-            greet_peer(connection.clone(), self.local, peer),
-        )
-        .await
-    }
-
-    /// Makes further attempts while earlier ones are waiting for an answer, until the first succeeds or the time is
-    /// up. QUIC itself would repeat a first packet after longer and longer pauses, while the peer may be back and a
-    /// leader may be waiting for it.
-    async fn call(
-        &self,
-        dialling: &quinn::ClientConfig,
-        peer: ReplicaId,
-        address: SocketAddr,
-    ) -> Result<Connection, HandshakeError> {
-        let pause = self.local.timeout / CALLS_AT_A_TIME;
-        let mut calls = JoinSet::new();
-        loop {
-            let (endpoint, dialling, local) = (self.endpoint.clone(), dialling.clone(), self.local);
-            calls.spawn(async move {
-                handshake::dial(&endpoint, &dialling, address, local, peer).await
-            });
-            tokio::select! {
-                Some(called) = calls.join_next() => {
-                    return called.expect("a call neither panics nor is aborted");
-                }
-                () = tokio::time::sleep(pause) => {}
-            }
-        }
     }
 
     /// Accepts connections, each in its own task. Returns if the socket has failed.
@@ -381,10 +264,17 @@ impl Mesh {
         bounded(&connection, timeout, async { unexpired }).await?;
         match Version::agreed(connection.handshake_data()) {
             Some((Role::Peer, _)) => {
+                let leaf = handshake::peer_certificate(&connection);
+                if let Some(peer) = invitation::sender(leaf.as_ref(), &self.local, &self.diallers) {
+                    let link = self.link(peer).expect("every other replica has a link");
+                    link.invitation
+                        .send_replace(Some(connection.remote_address()));
+                    CloseCode::Hello.close(&connection, invitation::TAKEN);
+                    return Ok(());
+                }
                 let greeting = async {
                     // Until a certificate has identified the caller, it gets no further streams and cannot send more
                     // than a Hello.
-                    let leaf = handshake::peer_certificate(&connection);
                     handshake::expect_one_of(leaf.as_ref(), self.local.cluster, &self.diallers)?;
                     endpoint::open_to_peer(&connection);
                     accept_peer(connection.clone(), self.local, &self.diallers).await

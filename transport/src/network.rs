@@ -66,14 +66,14 @@ pub fn start(config: TransportConfig) -> Result<(QuicNetwork, Inbox), TransportE
         source,
     })?;
     let mut tasks = vec![tokio::spawn(Arc::clone(&mesh).accept()).abort_handle()];
-    for (peer, address) in &config.peers {
+    for (peer, address) in config.others() {
         let family = Family::of_listener(local_addr.ip());
-        let lookup = Lookup::new(address.clone(), family, config.resolver.clone());
-        if config.dials(*peer) {
-            let dialling = Arc::clone(&mesh).keep_dialling(*peer, lookup);
+        let lookup = address.map(|at| Lookup::new(at.clone(), family, config.resolver.clone()));
+        if config.dials(peer) {
+            let dialling = Arc::clone(&mesh).keep_dialling(peer, lookup);
             tasks.push(tokio::spawn(dialling).abort_handle());
-        } else if address.socket().is_none() {
-            let expecting = Arc::clone(&mesh).keep_expecting(*peer, lookup);
+        } else if let Some(lookup) = lookup {
+            let expecting = Arc::clone(&mesh).keep_expecting(peer, lookup);
             tasks.push(tokio::spawn(expecting).abort_handle());
         }
     }

@@ -108,26 +108,6 @@ async fn a_client_of_another_cluster_is_refused() {
     assert!(error.contains("certificate"), "{error}");
 }
 
-/// Two replicas with certificates of the same CA for different ids: the one that is not in the list is refused.
-#[tokio::test]
-async fn a_replica_that_is_not_a_peer_is_refused() {
-    let cluster = Cluster::new(3);
-    // Replica 3 knows of replica 2 only, so replica 1 is a stranger to it.
-    let mut config = cluster.config(3, Limits::default());
-    config.peers.retain(|(peer, _)| *peer == ReplicaId(2));
-    let (three, _inbox_three) = start(config).expect("it starts");
-    let (one, _inbox_one) = cluster.start(1);
-    until("the replica refuses", || {
-        counter(&three, metrics::HANDSHAKE_FAILURES) >= 1
-    })
-    .await;
-    until("the dialler notices", || {
-        counter(&one, metrics::HANDSHAKE_FAILURES) >= 1
-    })
-    .await;
-    assert_eq!(three.links_up(), 0);
-}
-
 #[tokio::test]
 async fn a_replica_with_anothers_certificate_does_not_start() {
     let cluster = Cluster::new(2);

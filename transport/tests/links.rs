@@ -64,6 +64,30 @@ async fn a_peer_that_starts_later_is_linked() {
 }
 
 #[tokio::test]
+async fn a_peer_is_linked_whose_address_is_outdated_or_unknown_whoever_has_to_dial() {
+    for (founders, is_listed) in [(1, false), (1, true), (2, false), (2, true)] {
+        let cluster = Cluster::new(3);
+        let start = |id, peers| {
+            let mut config = cluster.config(id, Limits::default());
+            (config.founders, config.peers) = (founders, peers);
+            crate::common::start(config).expect("it starts")
+        };
+        let outdated = is_listed.then(|| (ONE, cluster.address(3).into()));
+        let (mut one, _inbox) = start(1, vec![(TWO, cluster.address(2).into())]);
+        // A restart forgets what was learned.
+        for _ in 0..2 {
+            let (two, mut inbox) = start(2, outdated.iter().cloned().collect());
+            reach(&mut one, TWO, &mut inbox).await;
+            two.close().await;
+            until("its port is free", || {
+                std::net::UdpSocket::bind(cluster.address(2)).is_ok()
+            })
+            .await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn replicas_with_other_limits_are_linked_and_counted_on_both_sides() {
     for (window_slots_max, differing) in [(None, 0), (Some(16), 1)] {
         let cluster = Cluster::new(2);

@@ -65,7 +65,11 @@ impl Connection {
             Stage::PeerHello(greeting, _) => greeting.write(&mut self.quic),
             Stage::Peer(streams) => streams.write(&mut self.quic),
             Stage::Client(client) => client.write(&mut self.quic),
-            Stage::Dialled(_) | Stage::Called(_) | Stage::ClientHello(..) | Stage::Closed => {}
+            Stage::Dialled(_)
+            | Stage::Inviting
+            | Stage::Called(_)
+            | Stage::ClientHello(..)
+            | Stage::Closed => {}
         }
     }
 }
@@ -78,6 +82,8 @@ impl Connection {
 pub enum Stage {
     /// This replica dialled a peer, and TLS is under way.
     Dialled(ReplicaId),
+    /// This replica invites a peer, which closes the connection when TLS is done.
+    Inviting,
     /// Somebody called, and TLS is under way.
     Called(HandshakePermit),
     /// TLS has identified a replica. A caller holds its permit until it has said which one it is.

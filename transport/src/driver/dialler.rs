@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use crate::address::same;
 use crate::backoff::Backoff;
 
 /// The interval between attempts to reach a peer that does not answer, as a fraction of the time limit. On a path for
@@ -14,7 +15,7 @@ const CALLS_AT_A_TIME: u32 = 5;
 /// and a leader may be waiting for it.
 pub struct Dialler {
     backoff: Backoff,
-    /// Empty while a host name has to be looked up, which precedes every round of attempts.
+    /// Empty while a host name has to be looked up, which precedes every round of attempts, and for a peer that is not listed.
     addresses: Vec<SocketAddr>,
     is_named: bool,
     /// The address that answered last. It is tried first.
@@ -26,6 +27,8 @@ pub struct Dialler {
     /// When the next attempt is due. `None` if there is a connection.
     next: Option<Instant>,
     pause: Duration,
+    /// No invitation is followed before this time.
+    invitations_from: Instant,
 }
 
 impl Dialler {
@@ -39,6 +42,7 @@ impl Dialler {
             calls: Vec::new(),
             next: Some(now),
             pause: timeout / CALLS_AT_A_TIME,
+            invitations_from: now,
         }
     }
 
@@ -64,6 +68,16 @@ impl Dialler {
     pub fn due(&self, now: Instant) -> Option<SocketAddr> {
         let is_due = self.next.is_some_and(|next| next <= now);
         is_due.then(|| self.addresses.get(self.at).copied())?
+    }
+
+    /// The peer has invited a call to this address. Returns whether to make one, beside those that are due anyway.
+    pub fn follows_invitation(&mut self, address: SocketAddr, now: Instant) -> bool {
+        let is_new = !self.addresses.iter().any(|known| same(*known, address));
+        let follows = is_new && self.next.is_some() && now >= self.invitations_from;
+        if follows {
+            self.invitations_from = now + self.pause;
+        }
+        follows
     }
 
     pub fn called(&mut self, connection: usize, now: Instant) {

@@ -140,7 +140,6 @@ impl Endpoint {
             None => config.mtu_max,
         };
         let quic = endpoint::endpoint_config(Some(&config.identity), packet_bytes_max, seed);
-        let diallers = config.callers();
         let mut connections = Connections::new(quic, may_fragment, seed);
         let accepting = Some(Arc::new(credentials.accepting.clone()));
         connections.quic.set_server_config(accepting);
@@ -152,10 +151,10 @@ impl Endpoint {
             paths,
             local,
             limits: config.limits.clone(),
-            diallers: diallers.iter().map(|(peer, _)| *peer).collect(),
+            diallers: config.diallers(),
             limiter: Arc::new(HandshakeLimiter::new(
                 config.limits.clone(),
-                diallers.into_iter(),
+                config.callers(),
             )),
             callers: Calls::new(),
             callers_since: now,
@@ -461,7 +460,7 @@ impl Endpoint {
             }
             Stage::Peer(streams) => self.link_down(at, &streams, end),
             Stage::Client(client) => self.client_gone(&client, address, end),
-            Stage::Closed => {}
+            Stage::Inviting | Stage::Closed => {}
         }
     }
 }

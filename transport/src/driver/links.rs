@@ -1,5 +1,6 @@
 //! What is known about each peer, whether it is connected or not.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ use super::dialler::Dialler;
 use crate::counters::Counters;
 use crate::link_history::LinkHistory;
 use crate::rate_limited_log::RateLimitedLog;
-use crate::{TransportConfig, TransportError};
+use crate::{Address, TransportConfig, TransportError, invitation};
 
 pub struct Link {
     pub peer: ReplicaId,
@@ -17,8 +18,19 @@ pub struct Link {
     pub up: Option<usize>,
     /// `None` if the peer initiates its connections to this replica.
     pub dialler: Option<Dialler>,
+    /// Where such a peer is, if that is known, and when it is invited unless the link is up.
+    pub expected_from: Option<SocketAddr>,
+    pub invite_at: Instant,
     pub history: LinkHistory,
     pub log: RateLimitedLog,
+}
+
+impl Link {
+    /// When and where the next invitation is due.
+    pub fn invitation(&self) -> Option<(Instant, SocketAddr)> {
+        let address = self.expected_from.filter(|_| self.up.is_none())?;
+        Some((self.invite_at, address))
+    }
 }
 
 /// Indexed by replica id.
@@ -37,19 +49,19 @@ impl Links {
             return Err(TransportError::ReplicaIds(config.replica));
         }
         let timeout = Duration::from_millis(config.limits.handshake_ms_max);
-        let dialled = config.peers.iter().filter(|(peer, _)| config.dials(*peer));
-        let dialled = dialled.map(|(peer, address)| (*peer, Some(address.socket())));
-        let callers = config.callers().into_iter().map(|(peer, _)| (peer, None));
-        for (peer, address) in dialled.chain(callers) {
+        for (peer, listed) in config.others() {
             let at = usize::from(peer.0);
             if !in_range(peer) || peer == config.replica || links[at].is_some() {
                 return Err(TransportError::ReplicaIds(peer));
             }
             let seed = config.seed ^ (u64::from(peer.0) << 32);
+            let (address, dials) = (listed.and_then(Address::socket), config.dials(peer));
             links[at] = Some(Link {
                 peer,
                 up: None,
-                dialler: address.map(|address| Dialler::new(seed, timeout, address, now)),
+                dialler: dials.then(|| Dialler::new(seed, timeout, address, now)),
+                expected_from: address.filter(|_| !dials),
+                invite_at: now + invitation::interval(timeout),
                 history: LinkHistory::new(peer, Arc::clone(counters)),
                 log: RateLimitedLog::default(),
             });
@@ -70,10 +82,12 @@ impl Links {
         self.0.get(usize::from(peer.0))?.as_ref()?.up
     }
 
-    /// When the next attempt to dial a peer is due.
+    /// When the next attempt to dial or to invite a peer is due.
     pub fn deadline(&self, now: Instant) -> Option<Instant> {
-        let diallers = self.iter().filter_map(|link| link.dialler.as_ref());
-        let deadlines = diallers.filter_map(|dialler| dialler.deadline(now));
+        let deadlines = self.iter().filter_map(|link| match &link.dialler {
+            Some(dialler) => dialler.deadline(now),
+            None => link.invitation().map(|(at, _)| at),
+        });
         deadlines.min()
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quinn_proto::{ConnectionHandle, Incoming};
+use quinn_proto::{ConnectError, ConnectionHandle, Incoming};
 use synod_engine::ids::ReplicaId;
 
 use super::Endpoint;
@@ -17,6 +17,7 @@ use crate::endpoint;
 use crate::handshake::{HANDSHAKE_MS, HandshakeError};
 use crate::handshake_limiter::{HandshakePermit, HandshakeRequest, Verdict};
 use crate::identity::replica_name;
+use crate::invitation;
 use crate::paths::{Discovery, FRAGMENTS_MAX};
 use crate::rate_limited_log;
 use crate::version::Role;
@@ -260,28 +261,29 @@ impl Endpoint {
             let due = link.dialler.as_ref().and_then(|each| each.due(self.now));
             if let Some(address) = due {
                 self.dial(peer, address);
+            } else if let Some((_, address)) = link.invitation().filter(|(at, _)| *at <= self.now) {
+                link.invite_at = self.now + invitation::interval(self.local.timeout);
+                // To report that a link can't be made is left to the side that dials.
+                let _ = self.connect(peer, address, Stage::Inviting);
             }
         }
     }
 
+    /// A peer that this replica dials has proved that it is at this address.
+    pub(super) fn take_invitation(&mut self, peer: ReplicaId, address: SocketAddr) {
+        let link = self
+            .links
+            .get_mut(peer)
+            .expect("every other replica has a link");
+        let dialler = link.dialler.as_mut().expect("it does not dial this one");
+        if dialler.follows_invitation(address, self.now) {
+            self.dial(peer, address);
+        }
+    }
+
     fn dial(&mut self, peer: ReplicaId, address: SocketAddr) {
-        let name = replica_name(self.local.cluster, peer);
-        let discovery = self.discovery(address);
-        let fragmentation = self.fragmentation(discovery);
-        let (transport, settings) = endpoint::for_link(discovery);
-        let mut dialling = self.dialling.clone();
-        dialling.transport_config(transport);
-        match self
-            .connections
-            .quic
-            .connect(self.now, dialling, address, &name)
-        {
-            Ok(begun) => {
-                let (ConnectionHandle(at), stage) = (begun.0, Stage::Dialled(peer));
-                let connection = self.connections.insert(self.now, begun, settings, stage);
-                connection.fragmentation = fragmentation;
-                let timeout = self.local.timeout;
-                connection.limit = Some((self.now + timeout, timeout));
+        match self.connect(peer, address, Stage::Dialled(peer)) {
+            Ok(at) => {
                 let link = self.links.get_mut(peer).expect("it is dialled");
                 let dialler = link.dialler.as_mut().expect("it is dialled");
                 dialler.called(at, self.now);
@@ -292,6 +294,27 @@ impl Endpoint {
                 self.note_unreached(usize::MAX, peer, address, end);
             }
         }
+    }
+
+    /// Begins a handshake with a peer, and returns the number of its connection.
+    fn connect(
+        &mut self,
+        peer: ReplicaId,
+        address: SocketAddr,
+        stage: Stage,
+    ) -> Result<usize, ConnectError> {
+        let name = replica_name(self.local.cluster, peer);
+        let discovery = self.discovery(address);
+        let fragmentation = self.fragmentation(discovery);
+        let (transport, settings) = endpoint::for_link(discovery);
+        let mut dialling = self.dialling.clone();
+        dialling.transport_config(transport);
+        let begun = (self.connections.quic).connect(self.now, dialling, address, &name)?;
+        let (ConnectionHandle(at), timeout) = (begun.0, self.local.timeout);
+        let connection = self.connections.insert(self.now, begun, settings, stage);
+        connection.fragmentation = fragmentation;
+        connection.limit = Some((self.now + timeout, timeout));
+        Ok(at)
     }
 
     /// An attempt to reach a peer has failed. The others are given up, and after a pause there are new ones.
@@ -350,6 +373,7 @@ impl Endpoint {
             // It will call from there.
             if let Some(address) = addresses.ok().and_then(|all| all.first().copied()) {
                 self.limiter.expect_address(peer, address);
+                link.expected_from = Some(address);
             }
             return;
         };

@@ -8,12 +8,14 @@ use synod_engine::metrics::Report;
 use synod_engine::wire::{Frame, Lane};
 
 use super::Endpoint;
+use crate::address::same;
 use crate::backoff;
 use crate::close::{self, CloseCode};
 use crate::driver::client::ClientStream;
 use crate::driver::connections::Stage;
 use crate::driver::end::End;
 use crate::driver::peer::PeerStreams;
+use crate::invitation;
 use crate::link_report::LinkReport;
 use crate::metrics;
 use crate::slow_clients;
@@ -162,6 +164,7 @@ impl Endpoint {
         link.history.broke(&reason, &link.log);
         if link.up == Some(at) {
             link.up = None;
+            link.invite_at = self.now + invitation::interval(self.local.timeout);
             if close::is_farewell(&reason) {
                 self.arrivals.push_peer_gone(streams.peer);
             }
@@ -173,11 +176,10 @@ impl Endpoint {
 
     /// The port at this address has refused a datagram, or so it seems.
     pub fn refused(&mut self, address: SocketAddr) {
-        let plain = |address: SocketAddr| (address.ip().to_canonical(), address.port());
         for link in self.links.iter() {
             let connection = link.up.and_then(|at| self.connections.get(at));
             let remote = connection.map(|connection| connection.quic.remote_address());
-            if remote.map(plain) == Some(plain(address)) {
+            if remote.is_some_and(|remote| same(remote, address)) {
                 self.arrivals.push_peer_gone(link.peer);
             }
         }

@@ -14,6 +14,7 @@ use crate::driver::streams::{InStream, OutStream};
 use crate::endpoint::{open_state_to_client, open_state_to_peer};
 use crate::handshake::{client_identity, expect_one_of};
 use crate::holder::ClientIdentity;
+use crate::invitation;
 use crate::tickets::expect_unexpired;
 use crate::version::{Role, Version};
 
@@ -43,6 +44,15 @@ impl Endpoint {
                 let cluster = self.local.cluster;
                 match Version::agreed(connection.quic.handshake_data()) {
                     Some((Role::Peer, _)) => {
+                        if let Some(peer) =
+                            invitation::sender(leaf.as_ref(), &self.local, &self.diallers)
+                        {
+                            self.take_invitation(peer, connection.quic.remote_address());
+                            return Err(End::Closed(
+                                CloseCode::Hello,
+                                invitation::TAKEN.to_owned(),
+                            ));
+                        }
                         let greeting = Box::new(PeerGreeting::new(None));
                         connection.stage = Stage::PeerHello(greeting, Some(permit));
                         // Until a certificate has identified the caller, it gets no further streams and cannot send
@@ -79,13 +89,14 @@ impl Endpoint {
         loop {
             let Connection { quic, stage, .. } = connection;
             match stage {
-                Stage::Dialled(_) | Stage::Called(_) | Stage::Closed => return Ok(()),
+                Stage::Dialled(_) | Stage::Inviting | Stage::Called(_) | Stage::Closed => {
+                    return Ok(());
+                }
                 Stage::PeerHello(greeting, _) => {
                     let Some(greeted) = greeting.advance(quic, &self.manners(quic))? else {
                         return Ok(());
                     };
-                    let was_dialled = greeting.dialled().is_some();
-                    self.link_up(at, connection, greeted, was_dialled);
+                    self.link_up(at, connection, greeted);
                 }
                 Stage::ClientHello(greeting, identity, _) => {
                     let Some(stream) = greeting.advance(quic, &self.manners(quic))? else {
@@ -119,13 +130,7 @@ impl Endpoint {
 
     /// Uses this connection until it breaks. Any earlier one is closed, because the peer would not have established a
     /// new one if the old one still worked.
-    fn link_up(
-        &mut self,
-        at: usize,
-        connection: &mut Connection,
-        greeted: Greeted,
-        was_dialled: bool,
-    ) {
+    fn link_up(&mut self, at: usize, connection: &mut Connection, greeted: Greeted) {
         let (peer, address) = (greeted.peer, connection.quic.remote_address());
         let differences = self.local.terms.differences(&greeted.terms);
         let streams = PeerStreams::new(greeted, differences.is_some());
@@ -138,10 +143,10 @@ impl Endpoint {
         let address_before = address_before.map(|before| before.quic.remote_address());
         link.history
             .connected(address, address_before, differences, &link.log);
-        match (&mut link.dialler, was_dialled) {
-            (Some(dialler), true) => dialler.succeeded(address),
-            _ => self.limiter.confirm_address(peer, address),
+        if let Some(dialler) = &mut link.dialler {
+            dialler.succeeded(address);
         }
+        self.limiter.confirm_address(peer, address);
         if let Some(before) = before {
             let reason = "replaced by a newer connection".to_owned();
             self.close_one(before, End::Closed(CloseCode::Replaced, reason));
