@@ -200,19 +200,15 @@ pub fn for_line(discovery: Discovery, others: usize) -> (Arc<QuicConfig>, Settin
     (for_handshake(transport), settings)
 }
 
-/// The same for a connection that the event loop accepts beside so many `clients`. `caller` is a guess.
-pub fn for_caller(
-    caller: Role,
-    discovery: Discovery,
-    clients: usize,
-) -> (Arc<QuicConfig>, Settings) {
-    let mut transport = stranger_config(caller, discovery);
+/// The same for a connection that the event loop accepts beside so many `clients`. It counts as a client until [`open_state_to_peer`].
+pub fn for_caller(discovery: Discovery, clients: usize) -> (Arc<QuicConfig>, Settings) {
+    let mut transport = stranger_config(Role::Client, discovery);
     if clients >= CROWD_FROM {
         transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
     }
     let settings = Settings {
         send_window: u64::from(STRANGER_WINDOW_BYTES),
-        ..settings(caller, discovery, clients)
+        ..settings(Role::Client, discovery, clients)
     };
     (for_handshake(transport), settings)
 }
@@ -307,6 +303,7 @@ pub fn open_to_client(connection: &Connection, bytes: usize) {
 /// [`open_to_peer`] for a connection without tasks.
 pub fn open_state_to_peer(connection: &mut quic::Connection) {
     connection.widen(UNI_STREAMS_MAX, CONNECTION_WINDOW_BYTES);
+    connection.set_ack_frequency(PEER_ACK_PACKETS.into(), ANSWERED_ACK_DELAY);
 }
 
 /// [`open_to_client`] for a connection without tasks.

@@ -281,6 +281,14 @@ impl Connection {
         established.recovery.widen(window_bytes.into());
     }
 
+    /// Replaces what the [`Settings`] said about acknowledgements, with a delay that is no longer. The other side is asked for that
+    /// once, so this has to precede the first packet after the handshake.
+    pub fn set_ack_frequency(&mut self, packets: u64, delay: Duration) {
+        let delay_min = self.facts.remote.and_then(|remote| remote.ack_delay_min);
+        let established = self.established.as_mut().expect("it is connected");
+        established.set_ack_frequency(packets, delay.max(delay_min.unwrap_or_default()));
+    }
+
     /// Takes as much from the front of `chunk` as there is room for, and returns how much that is.
     #[inline]
     pub fn write(&mut self, id: StreamId, chunk: &mut Bytes) -> usize {

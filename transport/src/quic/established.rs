@@ -199,6 +199,10 @@ impl Established {
         }
     }
 
+    pub fn set_ack_frequency(&mut self, packets: u64, delay: Duration) {
+        (self.rare.ack_packets, self.rare.ack_delay) = (packets, delay);
+    }
+
     /// Asks for an acknowledgement, which shows both sides that the other one is alive.
     pub fn ping(&mut self) {
         self.is_ping_due = true;

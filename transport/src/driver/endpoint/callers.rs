@@ -20,7 +20,6 @@ use crate::identity::replica_name;
 use crate::invitation;
 use crate::paths::{Discovery, FRAGMENTS_MAX};
 use crate::rate_limited_log;
-use crate::version::Role;
 
 /// The number of refusals per turn. A handshake takes about a millisecond of the thread that also runs the engine, and a
 /// refusal about a hundredth of that, so a turn has a single handshake or this many refusals.
@@ -190,11 +189,9 @@ impl Endpoint {
     fn accept(&mut self, incoming: Incoming, permit: HandshakePermit) {
         let (address, mut response) = (incoming.remote_address(), Vec::new());
         let discovery = self.discovery(address);
-        let (caller, fragmentation) = match self.is_peer(&incoming) {
-            true => (Role::Peer, self.fragmentation(discovery)),
-            false => (Role::Client, None),
-        };
-        let (transport, settings) = endpoint::for_caller(caller, discovery, self.clients.len());
+        // The address does not tell who calls: a replica that was added later is not listed.
+        let fragmentation = self.fragmentation(discovery);
+        let (transport, settings) = endpoint::for_caller(discovery, self.clients.len());
         let mut accepting = self.accepting.clone();
         accepting.transport_config(transport);
         let (now, accepting) = (self.now, Some(Arc::new(accepting)));

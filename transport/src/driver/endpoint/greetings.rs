@@ -62,6 +62,7 @@ impl Endpoint {
                         Ok(())
                     }
                     Some((Role::Client, _)) => {
+                        connection.fragmentation = None;
                         let identity = match client_identity(leaf.as_ref(), cluster) {
                             Ok(identity) => identity,
                             Err(error) => {

@@ -133,3 +133,26 @@ fn there_are_none_on_a_long_path_or_without_trains_or_if_they_are_turned_off() {
         expect_nothing_is_missing(world);
     }
 }
+
+#[test]
+fn a_replica_that_was_added_later_gets_large_packets_and_acknowledges_rarely() {
+    let mut world = World::with(2, 13, ethernet, Limits::default());
+    world.path.mtu = 1_472;
+    world.start_with(0, |config| {
+        (config.founders, config.peers) = (1, Vec::new())
+    });
+    world.start_with(1, |config| config.founders = 1);
+    world.run(SECOND, false);
+    let datagrams = |world: &mut World| {
+        let before = world.carried();
+        stream(world, LIGHT + 4_000, SECOND);
+        world.carried() - before
+    };
+    let of_founders = datagrams(&mut linked(1_472, Limits::default()));
+    let of_added = datagrams(&mut world);
+    assert!(
+        of_added.abs_diff(of_founders) < 50,
+        "{of_added}, {of_founders}"
+    );
+    assert!(stream(&mut world, HEAVY, SECOND) > 0);
+}

@@ -138,6 +138,10 @@ impl World {
     }
 
     pub fn start(&mut self, at: usize) {
+        self.start_with(at, |_| {});
+    }
+
+    pub fn start_with(&mut self, at: usize, change: impl FnOnce(&mut TransportConfig)) {
         let file = |end: &str| {
             self.directory
                 .path()
@@ -145,7 +149,7 @@ impl World {
         };
         let ca = self.directory.path().join("ca.pem");
         let peers = (0..self.replicas.len()).filter(|peer| *peer != at);
-        let config = TransportConfig {
+        let mut config = TransportConfig {
             cluster: CLUSTER,
             replica: id(at),
             founders: REPLICAS_MAX,
@@ -159,6 +163,7 @@ impl World {
             terms: Terms::default(),
             seed: self.seed,
         };
+        change(&mut config);
         let now = self.origin + self.now;
         let replica = &mut self.replicas[at];
         let paths = Paths::new(config.mtu_max, Arc::default(), self.route_to);

@@ -109,7 +109,7 @@ impl Pair {
         };
         let mut ends = [(caller, 1), (called, 2)].map(|(make, host)| End::new(make, host, seed));
         if called == Make::Ours {
-            let (transport, settings) = endpoint::for_caller(Role::Peer, discovery, 0);
+            let (transport, settings) = endpoint::for_caller(discovery, 0);
             accepting.transport_config(transport);
             ends[CALLED].settings = Some(settings);
         }
