@@ -94,7 +94,8 @@ impl Discovery {
         (MTU_MIN + STEP_MIN..=ETHERNET_MTU).contains(&self.mtu_max)
     }
 
-    fn is_search(&self) -> bool {
+    /// Whether it finds out how much the path carries, instead of trying what is expected.
+    pub fn is_search(&self) -> bool {
         *self == Discovery::search(self.mtu_max)
     }
 
@@ -140,8 +141,8 @@ impl Paths {
         }
     }
 
-    /// What a new connection to or from `address` should try. `current` returns the largest size on the present
-    /// connections with the same host, and is only asked if nothing else is known.
+    /// What a new connection to or from `address` should try. `current` returns the largest size that the present
+    /// connections with the same host have found, and is only asked if nothing else is known.
     pub fn discovery(
         &mut self,
         now: Instant,
@@ -177,7 +178,7 @@ impl Paths {
         self.found.get(&host).is_some_and(|found| found.until > now)
     }
 
-    /// A connection with `host` uses packets of this size, or did so until it ended.
+    /// A connection with `host` has found this size. One that only confirmed it must not say so, or it would never be forgotten.
     pub fn learn(&mut self, now: Instant, host: IpAddr, mtu: u16) {
         let host = host.to_canonical();
         if mtu <= MTU_MIN {

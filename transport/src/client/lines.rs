@@ -387,8 +387,9 @@ impl Lines {
         self.calls.remove(&connection.stage.call);
         if connection.stage.end(end) {
             let address: SocketAddr = connection.quic.remote_address();
-            let mtu = connection.quic.mtu();
-            self.paths.learn(self.now, address.ip(), mtu);
+            if let Some(mtu) = connection.quic.found_mtu() {
+                self.paths.learn(self.now, address.ip(), mtu);
+            }
         }
     }
 }

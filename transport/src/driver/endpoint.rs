@@ -445,8 +445,9 @@ impl Endpoint {
         }
         connection.limit = None;
         let address = connection.quic.remote_address();
-        if matches!(connection.stage, Stage::Peer(_) | Stage::Client(_)) {
-            let mtu = connection.quic.mtu();
+        if matches!(connection.stage, Stage::Peer(_) | Stage::Client(_))
+            && let Some(mtu) = connection.quic.found_mtu()
+        {
             self.paths.learn(self.now, address.ip(), mtu);
         }
         match std::mem::replace(&mut connection.stage, Stage::Closed) {

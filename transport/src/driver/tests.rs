@@ -345,3 +345,17 @@ fn the_calls_that_a_peer_has_piled_up_cost_one_handshake() {
     let asked = world.sum(|counters| counters.handshakes_asked_for_proof.get());
     assert_eq!(asked, 99);
 }
+
+#[test]
+fn a_path_that_was_narrow_once_is_not_remembered_so_for_ever() {
+    let mut world = World::new(2, 1);
+    let mut mtu_after_restart = |mtu, seconds| {
+        world.path.mtu = mtu;
+        world.start(1);
+        world.run(seconds * SECOND, false);
+        world.mtu(0, 1)
+    };
+    let narrow = mtu_after_restart(1_452, 60);
+    assert_eq!(mtu_after_restart(8_952, 700), narrow);
+    assert!(mtu_after_restart(8_952, 60) > 8_000);
+}

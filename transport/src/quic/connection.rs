@@ -311,6 +311,11 @@ impl Connection {
         established.map_or(MTU_MIN, |it| it.recovery.size.mtu())
     }
 
+    /// The same, if that says how much the path carries at most.
+    pub fn found_mtu(&self) -> Option<u16> {
+        self.established.as_ref()?.recovery.size.found_mtu()
+    }
+
     /// The size of the largest packets.
     #[inline]
     pub fn packet_bytes(&self) -> u16 {

@@ -18,6 +18,8 @@ pub struct PacketSize {
     mtu: u16,
     mtu_max: u16,
     step_min: u16,
+    /// Whether `mtu_max` is only what the path was expected to carry.
+    is_guess: bool,
     search: Search,
     /// Whether the other side takes packets of [`PACKET_BYTES_MAX`], and whether they are sent.
     may_outgrow: bool,
@@ -50,6 +52,7 @@ impl PacketSize {
             mtu: discovery.mtu_first.min(bytes_max),
             mtu_max: discovery.mtu_max.min(bytes_max),
             step_min: discovery.step_min.max(1),
+            is_guess: !discovery.is_search(),
             search: Search::Largest,
             may_outgrow: bytes_max >= PACKET_BYTES_MAX,
             has_outgrown: false,
@@ -62,6 +65,11 @@ impl PacketSize {
 
     pub fn mtu(&self) -> u16 {
         self.mtu
+    }
+
+    /// The same, unless the path may carry more than this connection was allowed to try.
+    pub fn found_mtu(&self) -> Option<u16> {
+        (!self.is_guess || self.mtu < self.mtu_max).then_some(self.mtu)
     }
 
     pub fn packet_bytes(&self) -> u16 {

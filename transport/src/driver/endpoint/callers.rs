@@ -225,7 +225,7 @@ impl Endpoint {
         self.paths.discovery(self.now, address, |host| {
             let all = connections.iter().map(|(_, each)| each);
             let of_host = all.filter(|each| each.quic.remote_address().ip().to_canonical() == host);
-            of_host.map(|each| each.quic.mtu()).max()
+            of_host.filter_map(|each| each.quic.found_mtu()).max()
         })
     }
 
