@@ -2,6 +2,8 @@
 
 /// No timer is assumed to be more exact than this.
 const GRANULARITY_NS: u64 = 1_000_000;
+/// Anything longer is a pause of this process. It would keep a dead connection for three times as long as the pause.
+const MEASURED_NS_MAX: u64 = 10_000_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct RoundTrip {
@@ -26,6 +28,7 @@ impl RoundTrip {
 
     /// A packet was acknowledged after `latest`, of which the other side says that it has waited for `delay`.
     pub fn measure(&mut self, latest: u64, delay: u64) {
+        let latest = latest.min(MEASURED_NS_MAX);
         if !self.is_measured {
             // The guess is rarely too short, so the delay may be believed as far as that remains.
             let first = latest.saturating_sub(delay).max(self.min.min(latest));
@@ -79,5 +82,13 @@ mod tests {
         assert_eq!(estimate.smoothed(), 1_100);
         estimate.measure(1_900, 5_000);
         assert_eq!((estimate.smoothed(), estimate.min()), (1_200, 1_000));
+    }
+
+    #[test]
+    fn a_process_that_was_stopped_for_an_hour_does_not_wait_for_another_one() {
+        let mut estimate = RoundTrip::guessed(1_000);
+        estimate.measure(1_000, 0);
+        estimate.measure(3_600_000_000_000, 0);
+        assert!(estimate.timeout() < 2 * MEASURED_NS_MAX);
     }
 }
