@@ -306,6 +306,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                 self.forget_kept(client);
                 self.admission.client_gone(now, client);
                 self.status.client_gone(client);
+                self.queries.client_gone(client);
                 self.malformed.remove(&client);
             }
         }

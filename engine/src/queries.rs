@@ -5,7 +5,7 @@
 //! that its client has under way: only those answered before are certain to be seen.
 
 mod open_parts;
-mod postponing;
+mod ready;
 
 use std::collections::{HashSet, VecDeque};
 
@@ -14,7 +14,7 @@ use bytes::{BufMut, Bytes};
 use crate::ids::{ClientId, Slot, Time};
 use crate::message::Confirmation;
 use crate::reply::{REPLIES_BYTES_MAX, Reply};
-use crate::seams::{PREFETCH_MAX, StateMachine};
+use crate::seams::{Network, PREFETCH_MAX, StateMachine};
 use crate::state::State;
 use crate::wire::client::{
     ANSWERS_HEAD_BYTES, Answers, LENGTH_BYTES, Queries, ReadMode, Reason, ServerMessage,
@@ -22,6 +22,7 @@ use crate::wire::client::{
 };
 
 pub use open_parts::OpenParts;
+use ready::ReadyQueries;
 
 /// Once the queries that wait cost this much, clients are refused as busy. The last run may exceed it.
 pub const QUERIES_WAITING_BYTES_MAX: usize = 16 << 20;
@@ -29,7 +30,7 @@ pub const QUERIES_WAITING_BYTES_MAX: usize = 16 << 20;
 pub const QUERY_COST_BYTES: usize = 32;
 /// The least that a run costs. It has an entry in a queue, and each of the queues keeps the room that it once needed.
 const RUN_COST_BYTES_MIN: usize = 256;
-/// The memory of the four long queues themselves.
+/// The memory of the three long queues themselves, and of the lists of ready runs.
 pub(crate) const QUERY_QUEUES_BYTES_MAX: usize =
     4 * (QUERIES_WAITING_BYTES_MAX / RUN_COST_BYTES_MIN) * size_of::<(Following, Run)>();
 /// Queries answered in one turn, which takes about a millisecond. The others wait for the next one, and heartbeats leave in
@@ -37,6 +38,8 @@ pub(crate) const QUERY_QUEUES_BYTES_MAX: usize =
 pub const QUERIES_PER_TURN_MAX: u32 = 8_192;
 /// The same limit in bytes of queries and replies, including those that were dropped. The last frame may exceed it.
 pub const ANSWER_BYTES_PER_TURN_MAX: usize = REPLIES_BYTES_MAX;
+/// A frame ends with the answer that makes it this long. Then the next client has its turn, and a client on a slow link sees progress.
+const FRAME_BYTES_FULL: usize = 32 << 10;
 /// Retry delay, in microseconds, when too many queries wait.
 const RETRY_US: u32 = 2_000;
 
@@ -58,9 +61,7 @@ pub struct QueryQueue {
     /// Those that wait until this replica has applied as much as the leader says, oldest first.
     following: VecDeque<(Following, Run)>,
     /// Those that may be answered now.
-    ready: VecDeque<Run>,
-    /// Those that may be answered too, but whose clients have yet to take earlier answers. They are older than all ready ones of these.
-    postponed: VecDeque<Run>,
+    ready: ReadyQueries,
     /// What they all cost.
     bytes: usize,
     /// In which frames are built.
@@ -82,8 +83,8 @@ pub struct Counters {
     pub early: u64,
     /// Queries that such a leader could answer only afterwards.
     pub deferred: u64,
-    /// Queries that waited until their client had taken earlier answers.
-    pub postponed: u64,
+    /// How often the queries of a client began to wait until it had taken earlier answers.
+    pub waits: u64,
     /// Queries refused.
     pub refused: u64,
 }
@@ -118,15 +119,14 @@ struct Run {
     bytes: usize,
     /// What the leader that took them in must have applied before it answers.
     after: Slot,
-    /// When they were first postponed.
-    postponed_at: Option<Time>,
 }
 
 impl QueryQueue {
     /// Takes queries in, or refuses them if too many wait. Their own length does not count, or a crowd of short runs would take
-    /// all room before there is enough for a long one.
+    /// all room before there is enough for a long one. A client may have as much ready as there is room left, so that a slow one leaves some.
     pub fn push(&mut self, client: ClientId, queries: Queries, wait: Wait) -> Result<(), Bytes> {
-        if self.bytes >= QUERIES_WAITING_BYTES_MAX {
+        let room = QUERIES_WAITING_BYTES_MAX.saturating_sub(self.bytes);
+        if self.bytes >= room && self.ready.bytes_of(client) >= room {
             let retry_after_us = RETRY_US;
             return Err(self.refuse(&queries, Reason::Busy { retry_after_us }));
         }
@@ -138,10 +138,9 @@ impl QueryQueue {
             queries,
             bytes,
             after: self.told,
-            postponed_at: None,
         };
         match wait {
-            Wait::Nothing => self.ready.push_back(run),
+            Wait::Nothing => self.ready.push(run),
             Wait::Confirmation(confirmation) => self.unconfirmed.push_back((confirmation, run)),
             Wait::ReadIndex(following) => self.following.push_back((following, run)),
         }
@@ -168,10 +167,12 @@ impl QueryQueue {
     /// had been told of more.
     pub fn release(&mut self) {
         self.deferring.clear();
-        self.ready.append(&mut self.deferred);
+        for run in self.deferred.drain(..) {
+            self.ready.push(run);
+        }
         let (confirmed, applied) = (self.confirmed, self.applied);
         while let Some((_, run)) = pop_if(&mut self.unconfirmed, is_seen(confirmed, applied)) {
-            self.ready.push_back(run);
+            self.ready.push(run);
         }
     }
 
@@ -193,39 +194,51 @@ impl QueryQueue {
             following.index.is_some_and(|index| index <= applied)
         };
         while let Some((_, run)) = pop_if(&mut self.following, has_applied) {
-            self.ready.push_back(run);
+            self.ready.push(run);
         }
     }
 
     /// Whether a query may be answered now.
     pub fn is_due(&self) -> bool {
-        !self.ready.is_empty()
+        self.ready.is_due()
             || self
                 .unconfirmed
                 .front()
                 .is_some_and(is_seen(self.confirmed, self.applied))
     }
 
+    /// When queries that wait for their clients need another call of [`QueryQueue::answer`], if the last one was at `answered_at`.
+    pub fn postponed_until(&self, answered_at: Time) -> Option<Time> {
+        self.ready.postponed_until(answered_at)
+    }
+
+    /// Forgets the queries of a client that could be answered now. The others are few, or wait only for a moment.
+    pub fn client_gone(&mut self, client: ClientId) {
+        self.bytes -= self.ready.remove(client);
+    }
+
     /// Answers what may be answered now, as far as one turn goes.
     pub fn answer<M: StateMachine>(
         &mut self,
+        now: Time,
         state: &State<M>,
-        mut send: impl FnMut(ClientId, Bytes),
+        network: &mut impl Network,
     ) {
         let mut left = TurnLimit::default();
-        while !left.is_reached()
-            && let Some(front) = self.ready.front_mut()
-        {
+        self.ready.resume();
+        while !left.is_reached() {
+            let has_backlog = |client| network.has_reply_backlog(client);
+            let Some(front) = (self.ready).current(now, has_backlog, &mut self.counters.waits)
+            else {
+                return;
+            };
             let (before, mode) = (front.queries.count, front.queries.mode);
             let (count_max, through) = (left.count, state.applied());
             let buffer = &mut self.buffer;
             let (frame, bytes) =
                 answer_first(&mut front.queries, count_max, state, through, buffer);
             let (client, rest) = (front.client, front.queries.count);
-            if rest == 0 {
-                self.bytes -= front.bytes;
-                self.ready.pop_front();
-            }
+            self.bytes -= self.ready.advance();
             let answered = before - rest;
             self.counters.answered += u64::from(answered);
             self.counters.stale += match mode {
@@ -233,17 +246,17 @@ impl QueryQueue {
                 ReadMode::Quorum | ReadMode::Lease | ReadMode::Follower => 0,
             };
             left.take(answered, bytes);
-            send(client, frame);
+            network.reply(client, frame);
         }
     }
 
     /// The same for a leader that does not know yet whether everything was chosen that it has recovered. What may depend on that is
-    /// deferred.
+    /// deferred, and so is what finds its client with a backlog.
     pub fn answer_early<M: StateMachine>(
         &mut self,
         state: &State<M>,
         open: &OpenParts,
-        mut send: impl FnMut(ClientId, Bytes),
+        network: &mut impl Network,
     ) {
         let mut left = TurnLimit::default();
         while !left.is_reached()
@@ -256,9 +269,13 @@ impl QueryQueue {
                 true => 0,
                 false => run.queries.iter().take_while(is_certain).count() as u32,
             };
-            let end = run.queries.count - certain;
+            let mut end = run.queries.count - certain;
             while run.queries.count > end && !left.is_reached() {
                 let before = run.queries.count;
+                if network.has_reply_backlog(run.client) {
+                    end = before;
+                    break;
+                }
                 let (count_max, through) = (left.count.min(before - end), open.through());
                 let buffer = &mut self.buffer;
                 let (frame, bytes) =
@@ -267,7 +284,7 @@ impl QueryQueue {
                 self.counters.answered += u64::from(answered);
                 self.counters.early += u64::from(answered);
                 left.take(answered, bytes);
-                send(run.client, frame);
+                network.reply(run.client, frame);
             }
             if run.queries.count > end {
                 self.unconfirmed.push_front((confirmation, run));
@@ -350,8 +367,8 @@ fn pop_if<T>(queue: &mut VecDeque<T>, property: impl FnOnce(&T) -> bool) -> Opti
     }
 }
 
-/// Answers the first queries of a run and removes them: at least one, at most `count_max`, and otherwise as many as have
-/// room in one frame. Only the reply to a single query can be too long, and is then empty. Returns the frame, and how many
+/// Answers the first queries of a run and removes them: at least one, at most `count_max`, and otherwise as many as
+/// fill one frame. Only the reply to a single query can be too long, and is then empty. Returns the frame, and how many
 /// bytes were read and written for it.
 fn answer_first<M: StateMachine>(
     queries: &mut Queries,
@@ -382,6 +399,9 @@ fn answer_first<M: StateMachine>(
         buffer[at..at + LENGTH_BYTES].copy_from_slice(&(length as u32).to_le_bytes());
         count += 1;
         taken += LENGTH_BYTES + query.len();
+        if buffer.len() >= FRAME_BYTES_FULL {
+            break;
+        }
     }
     drop(ahead);
     let frame = finish(queries, count, (state.applied(), through), buffer);

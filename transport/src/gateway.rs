@@ -170,11 +170,10 @@ impl Gateway {
         self.inbox.push_client_gone(id);
     }
 
-    /// Whether many replies wait for this client. Mostly not even all clients together have that many.
+    /// Whether many replies wait for this client.
     pub fn has_reply_backlog(&self, client: ClientId) -> bool {
-        let bytes = self.limits.client_backlog_bytes();
         let own = || Some(self.lock().clients.get(&client)?.queue.bytes());
-        self.queued.bytes() >= bytes && own() >= Some(bytes)
+        self.limits.is_reply_backlog(self.queued.bytes(), own)
     }
 
     /// Fails if the client is too slow. No reply may be skipped silently, so the client is disconnected instead.

@@ -19,6 +19,8 @@ const CONNECTION_STATE_BYTES: usize = 128 * KIB;
 /// The same for a client that says nothing: 26 KiB, or 36 KiB with quinn's tasks. What it sends and receives counts as part of
 /// its windows and queues.
 const CLIENT_STATE_BYTES: usize = 48 * KIB;
+/// A client has a backlog if its replies take this part of the room that is left for answers. For the first one, that is 3 MiB by default.
+const BACKLOG_PART: usize = 32;
 
 /// The default rate from which fragments are sent. At it, a packet of the largest size leaves every four milliseconds.
 pub const FRAGMENTS_FROM_BYTES_PER_S: u64 = 8_000_000;
@@ -136,9 +138,19 @@ impl Limits {
             .max(self.clients_max * CLIENT_WINDOW_BYTES_MIN)
     }
 
-    /// The queries of a client wait while it has this many bytes of replies to take. By default, the answers of one more turn still fit.
-    pub(crate) fn client_backlog_bytes(&self) -> usize {
-        self.client_queue_bytes_max / 4
+    /// Whether the queries of a client have to wait, if all clients have `all_bytes` of replies to take. `own_bytes` returns its part, and is
+    /// rarely needed. Its share shrinks with the room that is left (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory
+    /// packet switches", 1998). A quarter is kept back, since a client without any replies gets a frame in any case.
+    pub fn is_reply_backlog(
+        &self,
+        all_bytes: usize,
+        own_bytes: impl FnOnce() -> Option<usize>,
+    ) -> bool {
+        let room = (self.clients_queue_bytes_max / 4 * 3).saturating_sub(all_bytes);
+        let bytes = (room / BACKLOG_PART)
+            .min(self.client_queue_bytes_max / 4)
+            .max(1);
+        all_bytes >= bytes && own_bytes() >= Some(bytes)
     }
 
     /// The QUIC window for another client if `clients` of them have `granted_bytes`: a part of what remains after
@@ -187,4 +199,25 @@ pub fn memory_budget(limits: &Limits, peers: usize) -> Vec<(&'static str, u64)> 
         ),
     ];
     each.map(|(name, bytes)| (name, bytes as u64)).to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_fit_together_and_a_client_that_reads_nothing_leaves_room() {
+        let (limits, frame_bytes) = (Limits::default(), 64 * KIB);
+        let (mut all, mut queues) = (0, vec![0; limits.clients_max]);
+        for client in (0..queues.len()).cycle().take(100_000) {
+            if !limits.is_reply_backlog(all, || Some(queues[client])) {
+                all += frame_bytes;
+                queues[client] += frame_bytes;
+            }
+        }
+        assert!(all <= limits.clients_queue_bytes_max);
+        assert!(!limits.is_reply_backlog(all, || Some(0)));
+        let (stalled, own) = (limits.client_queue_bytes_max, 256 * KIB);
+        assert!(!limits.is_reply_backlog(stalled + own, || Some(own)));
+    }
 }

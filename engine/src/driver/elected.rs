@@ -83,11 +83,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             let open = OpenParts::of(self.replica.recovered(), &self.state);
             (ballot, open)
         });
-        let network = &mut self.network;
         self.queries
-            .answer_early(&self.state, &open, |client, frame| {
-                network.reply(client, frame);
-            });
+            .answer_early(&self.state, &open, &mut self.network);
         self.elected.open_parts = Some((ballot, open));
     }
 

@@ -96,10 +96,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             self.give_up_queries();
         }
         let network = &mut self.network;
-        self.queries
-            .postpone(now, |client| network.has_reply_backlog(client));
-        self.queries
-            .answer(&self.state, |client, frame| network.reply(client, frame));
+        self.queries.answer(now, &self.state, network);
         let patience_ns = PATIENCE_TIMEOUTS * self.replica.config().timers.election_timeout_ns;
         self.queries.expire(now, patience_ns, |client, frame| {
             network.reply(client, frame);

@@ -125,7 +125,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         report(metrics::QUERIES_LEASED, self.queries.counters.leased);
         report(metrics::QUERIES_EARLY, self.queries.counters.early);
         report(metrics::QUERIES_DEFERRED, self.queries.counters.deferred);
-        report(metrics::QUERIES_POSTPONED, self.queries.counters.postponed);
+        report(metrics::QUERIES_POSTPONED, self.queries.counters.waits);
         report(metrics::QUERIES_STALE, self.queries.counters.stale);
         report(metrics::VALUES_MALFORMED, self.state.values_malformed);
         report(

@@ -83,8 +83,8 @@ crate::define_metrics! {
     QUERIES_EARLY: Counter, Commands;
     /// Queries that such a leader could only answer afterwards, because they concerned what it had recovered.
     QUERIES_DEFERRED: Counter, Commands;
-    /// Queries that waited until their client had taken earlier answers.
-    QUERIES_POSTPONED: Counter, Commands;
+    /// How often the queries of a client began to wait until it had taken earlier answers.
+    QUERIES_POSTPONED: Counter, Times;
     /// Queries answered at once from a state that may be old, as their clients wanted.
     QUERIES_STALE: Counter, Commands;
 

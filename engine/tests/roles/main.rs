@@ -31,6 +31,7 @@ mod leases;
 mod linger;
 mod listed_snapshot;
 mod lone;
+mod long_answers;
 mod newcomer;
 mod offers;
 mod one;

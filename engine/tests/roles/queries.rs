@@ -5,6 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::entry::VoterChange;
 use synod_engine::ids::{Ballot, ClientId, CommandNumber, Incarnation, ReplicaId, Slot, Time};
 use synod_engine::machine::kv::{KvCommand, KvMachine, KvReply, Step, Steps, UnixMs};
+use synod_engine::memory::Outbox;
 use synod_engine::message::{Confirmation, Confirmed, Message};
 use synod_engine::metrics;
 use synod_engine::output::Output;
@@ -272,7 +273,7 @@ fn a_turn_ends_after_queries_that_take_long_and_have_short_answers() {
             };
             queue.push(ClientId(1), queries, Wait::Nothing).unwrap();
         }
-        queue.answer(&state, |_, _| {});
+        queue.answer(Time(0), &state, &mut Outbox::default());
         assert_eq!(queue.counters.answered, expected);
         assert!(queue.is_due());
     }

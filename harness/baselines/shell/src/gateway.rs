@@ -58,6 +58,13 @@ impl TcpGateway {
         }
     }
 
+    /// Each client counts as if it were the only one, since there is no limit for all together.
+    pub fn has_reply_backlog(&self, client: ClientId) -> bool {
+        let state = self.lock();
+        let bytes = (state.clients.get(&client)).map_or(0, |client| client.stream.waiting_bytes());
+        self.limits.is_reply_backlog(bytes, || Some(bytes))
+    }
+
     pub fn announce(&self, frame: Bytes) {
         let mut state = self.lock();
         let State { clients, dirty, .. } = &mut *state;

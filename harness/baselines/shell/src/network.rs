@@ -59,6 +59,17 @@ impl Network for PeerNetwork {
         }
     }
 
+    fn has_reply_backlog(&self, client: ClientId) -> bool {
+        match self {
+            PeerNetwork::Tcp { peers, .. } if TcpGateway::has(client) => {
+                peers.clients.has_reply_backlog(client)
+            }
+            PeerNetwork::Quic(clients) | PeerNetwork::Tcp { clients, .. } => {
+                clients.has_reply_backlog(client)
+            }
+        }
+    }
+
     fn expel(&mut self, client: ClientId) {
         match self {
             PeerNetwork::Tcp { peers, .. } if TcpGateway::has(client) => {

@@ -2,10 +2,10 @@
 //! often as Synod's own leader asks the others.
 
 use bytes::Bytes;
-use synod_engine::ids::{Ballot, ClientId};
+use synod_engine::ids::{Ballot, ClientId, Time};
 use synod_engine::message::Confirmation;
 use synod_engine::queries::{QueryQueue, Wait};
-use synod_engine::seams::StateMachine;
+use synod_engine::seams::{Network, StateMachine};
 use synod_engine::state::State;
 use synod_engine::wire::client::{Queries, Reason};
 
@@ -20,6 +20,7 @@ pub struct Reads {
     settled: u64,
     /// Whether queries wait for the next one.
     is_wanted: bool,
+    answered_at: Time,
 }
 
 impl Reads {
@@ -45,16 +46,25 @@ impl Reads {
     }
 
     /// The library has answered this question, and everything that was chosen before it is applied.
-    pub fn answer<M: StateMachine>(
-        &mut self,
-        confirmed: u64,
-        state: &State<M>,
-        send: impl FnMut(ClientId, Bytes),
-    ) {
+    pub fn confirm(&mut self, confirmed: u64) {
         self.settled = self.settled.max(confirmed);
         self.queue.confirm(question(self.settled));
         self.queue.release();
-        self.queue.answer(state, send);
+    }
+
+    /// Answers what is confirmed, also if this replica has ceased to lead since.
+    pub fn answer<M: StateMachine>(
+        &mut self,
+        now: Time,
+        state: &State<M>,
+        network: &mut impl Network,
+    ) {
+        self.queue.answer(now, state, network);
+        self.answered_at = now;
+    }
+
+    pub fn client_gone(&mut self, client: ClientId) {
+        self.queue.client_gone(client);
     }
 
     /// This replica does not lead any more, and gets no answers.
@@ -63,8 +73,10 @@ impl Reads {
         self.queue.give_up(send);
     }
 
-    pub fn is_due(&self) -> bool {
-        self.queue.is_due()
+    /// When to answer again.
+    pub fn deadline(&self) -> Option<Time> {
+        let at_once = self.queue.is_due().then(Time::default);
+        at_once.or(self.queue.postponed_until(self.answered_at))
     }
 
     pub fn answered(&self) -> u64 {

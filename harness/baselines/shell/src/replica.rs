@@ -136,6 +136,7 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
             Arrival::ClientGone { client } => {
                 self.admission.client_gone(now, client);
                 self.status.client_gone(client);
+                self.reads.client_gone(client);
             }
         }
     }
@@ -178,15 +179,14 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
     }
 
     /// Everything that was handed out in this turn is applied.
-    fn answer_queries(&mut self) {
+    fn answer_queries(&mut self, now: Time) {
         let network = &mut self.network;
         let send = |client, frame| network.reply(client, frame);
         match self.protocol.serves() {
-            true => self
-                .reads
-                .answer(self.protocol.confirmed(), &self.state, send),
+            true => self.reads.confirm(self.protocol.confirmed()),
             false => self.reads.give_up(send),
         }
+        self.reads.answer(now, &self.state, network);
     }
 
     fn open(&mut self, now: Time, client: ClientId, token: u64) {
@@ -388,7 +388,7 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
             self.state.check_early(&record);
         }
         self.apply();
-        self.answer_queries();
+        self.answer_queries(now);
         self.follow_leadership();
         self.read_back()?;
         self.report_status(now);
@@ -400,13 +400,9 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
     }
 
     fn deadline(&self) -> Time {
-        if self.reads.is_due() {
-            return Time::default();
-        }
         let protocol = self.protocol.deadline();
-        self.status
-            .deadline()
-            .map_or(protocol, |status| status.min(protocol))
+        let others = [self.status.deadline(), self.reads.deadline()];
+        others.into_iter().flatten().fold(protocol, Time::min)
     }
 
     fn has_news(&mut self) -> bool {

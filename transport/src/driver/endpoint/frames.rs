@@ -69,11 +69,11 @@ impl Endpoint {
         }
     }
 
-    /// Whether many replies wait for this client. Mostly not even all clients together have that many.
+    /// Whether many replies wait for this client.
     pub fn has_reply_backlog(&self, client: ClientId) -> bool {
-        let bytes = self.limits.client_backlog_bytes();
         let own = || self.queued_bytes(self.clients.connection(client)?);
-        self.clients.queued.bytes() >= bytes && own() >= Some(bytes)
+        self.limits
+            .is_reply_backlog(self.clients.queued.bytes(), own)
     }
 
     /// Of the replies that wait on a connection, if it is that of a client.

@@ -121,7 +121,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/driver/elected.rs",
-            "«»let network = &mut self.network; self.queries.answer_early(",
+            "«»self.queries.answer_early(",
             "self.queries.confirm(crate::message::Confirmation { ballot, number: u64::MAX });",
         )],
     ),
