@@ -18,7 +18,7 @@ const CLIENTS: usize = 200;
 const VALUE_BYTES: usize = 255 << 10;
 /// Most ask for what may well wait for them, and stay.
 const FEW_GETS: u32 = 2;
-/// Each so many asks for more than may wait for one client, is disconnected for it, and comes again.
+/// Each so many asks for more than its share of what may wait, is disconnected for it, and comes again.
 const GREEDY_EVERY: usize = 8;
 /// The replies of one such request are just below what a session keeps of them.
 const MANY_GETS: u32 = 15;

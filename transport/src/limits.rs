@@ -1,6 +1,7 @@
 //! All limits of a replica's transport in one place, so that they add up to a memory budget.
 
 use synod_engine::ids::REPLICAS_MAX;
+use synod_engine::reply::SLOT_REPLIES_BYTES_MAX;
 use synod_engine::wire::Lane;
 
 use crate::endpoint::{
@@ -91,7 +92,8 @@ impl Default for Limits {
             control_queue_bytes_max: MIB,
             data_queue_bytes_max: 16 * MIB,
             bulk_queue_bytes_max: 16 * MIB,
-            client_queue_bytes_max: 16 * MIB,
+            // However fast a client reads, all replies of a slot may be for it, and come at once.
+            client_queue_bytes_max: SLOT_REPLIES_BYTES_MAX + 16 * MIB,
             clients_queue_bytes_max: 128 * MIB,
             clients_window_bytes_max: 256 * MIB,
             clients_unfinished_bytes_max: 64 * MIB,

@@ -13,6 +13,7 @@ use crate::common::{Cluster, Inbox, QuicNetwork, counter, guard, until};
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::ids::{Ballot, ClientId, CommandNumber, ReplicaId, SessionId, Slot};
 use synod_engine::metrics::{Kind, Reading};
+use synod_engine::reply::{REPLIES_BYTES_MAX, SLOT_REPLIES_BYTES_MAX};
 use synod_engine::reply::{RepliesFrame, Scratch};
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::wire::client::{
@@ -459,4 +460,22 @@ async fn a_late_reply_times_the_call_out_and_the_session_goes_on() {
         .await
         .expect("a reply");
     assert_eq!(next, "next");
+}
+
+#[tokio::test]
+async fn all_replies_of_a_slot_may_be_for_one_client() {
+    let cluster = Cluster::new(1);
+    let (mut network, mut inbox) = cluster.start(1);
+    let client = Client::observe(cluster.client(1)).expect("a client");
+    let observer = tokio::spawn(async move { client.status(ReplicaId(1)).await.is_ok() });
+    let arrivals = crate::common::receive(&mut inbox, |arrivals| !arrivals.is_empty()).await;
+    let Arrival::Client { client, .. } = &arrivals[0] else {
+        panic!("unexpected: {arrivals:?}");
+    };
+    let frame = Bytes::from(vec![0; REPLIES_BYTES_MAX]);
+    for _ in 0..SLOT_REPLIES_BYTES_MAX / REPLIES_BYTES_MAX {
+        network.reply(*client, frame.clone());
+    }
+    assert_eq!(counter(&network, metrics::GATEWAY_SLOW_CLIENTS), 0);
+    observer.abort();
 }
