@@ -99,6 +99,13 @@ impl PendingQueries {
         Some(answers)
     }
 
+    /// The target has sent these answers. If they are known already, it is working through what was sent twice, and is not silent.
+    pub fn note_repeated(&mut self, now: Time, answers: &Answers) {
+        if answers.first.plus(answers.count) <= self.runs.acknowledged() {
+            self.wait_from(now);
+        }
+    }
+
     /// The time for an answer begins. A replica owes none during a pause that it has asked for.
     fn wait_from(&mut self, now: Time) {
         self.waiting_since = self.paused_until.map_or(now, |until| until.max(now));

@@ -123,6 +123,9 @@ impl Session {
             return;
         }
         self.routing.trust(from);
+        if self.answering() == Some(from) {
+            self.queries.note_repeated(now, &answers);
+        }
         if let Some(answers) = self.queries.on_answers(now, answers) {
             self.retry_factor = 1;
             self.events.push_back(Event::Answers(answers));
@@ -163,6 +166,42 @@ impl Session {
             | Reason::UnknownSession
             | Reason::NotAttached
             | Reason::OverLimit { .. } => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::SessionConfig;
+    use crate::ids::{ReplicaSet, Slot};
+
+    #[test]
+    fn a_replica_that_repeats_its_answers_is_not_silent() {
+        let mut session = Session::reader(SessionConfig {
+            replicas: ReplicaSet::first(1),
+            token: 4,
+            reads: ReadMode::Stale,
+            outstanding_max: 2,
+            request_bytes_max: 1_000,
+            retry_after_ns: 500_000_000,
+            deadline_ns: 2_000_000_000,
+        });
+        session.on_connected(Time(0), ReplicaId(1));
+        session.query(Time(0), vec![0; 8].into(), 2).unwrap();
+        assert!(session.poll(Time(0)).is_some());
+        // What another replica repeats says nothing about this one.
+        for (now, from, since) in [(1, 1, 1), (2, 1, 2), (3, 2, 2)] {
+            let answers = Answers {
+                token: 4,
+                first: CommandNumber(1),
+                applied: Slot(1),
+                through: Slot(1),
+                count: 1,
+                replies: vec![0; 4].into(),
+            };
+            session.on_answers(Time(now), ReplicaId(from), answers);
+            assert_eq!(session.deadline(), Some(Time(since + 500_000_000)));
         }
     }
 }
