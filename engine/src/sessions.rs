@@ -222,6 +222,12 @@ impl Sessions {
         self.ranks.of(self.ranks.largest_owner(opener), after)
     }
 
+    /// The same for the sessions of all owners, one owner after the other.
+    pub(crate) fn ranks_after(&mut self, after: Option<Rank>) -> impl Iterator<Item = Rank> {
+        self.update_ranks();
+        self.ranks.after(after)
+    }
+
     /// Takes one pass over the table if any session was active since the last time.
     fn update_ranks(&mut self) {
         if !std::mem::take(&mut self.has_outdated_ranks) {

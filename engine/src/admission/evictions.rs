@@ -8,6 +8,8 @@ use crate::sessions::{Rank, SESSIONS_MAX, Sessions};
 
 /// A session is only evicted if its client has been away for this long. One that has lost its connection is back sooner.
 pub const ABSENCE_NS: u64 = 3_000_000_000;
+/// After this time it may make room for anybody, even for an owner that has more sessions than its own.
+const LONG_ABSENCE_NS: u64 = 600_000_000_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Evictions {
@@ -19,6 +21,8 @@ pub struct Evictions {
     under_way: HashSet<SessionId>,
     /// How far the sessions of each owner were looked through in this turn.
     searches: HashMap<Owner, Search>,
+    /// The same for all sessions, in search of one whose client has been away for long.
+    long_away: Option<Rank>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,8 +39,9 @@ impl Evictions {
         SESSIONS_MAX.saturating_sub(sessions.len() - self.under_way.len().min(sessions.len()))
     }
 
-    /// Chooses the session that goes when `opener` opens another one: the first whose client is away. An owner with more
-    /// sessions than the opener loses one in any case. Each session is looked at once per turn.
+    /// Chooses the session that goes when `opener` opens another one: the first of the largest owner whose client is away, or else any
+    /// whose client has been away for long. Failing that, an owner with more sessions than the opener loses one in any case. Each search
+    /// looks at a session once per turn.
     pub fn choose(
         &mut self,
         now: Time,
@@ -47,28 +52,34 @@ impl Evictions {
         let since = *self.since.get_or_insert(now);
         let largest = sessions.largest_owner(opener);
         let search = self.searches.entry(largest).or_default();
-        let is_away = |session| {
-            let left = self.left.get(&session).copied().unwrap_or(since);
-            !is_connected(session) && now.since(left) >= ABSENCE_NS
+        let is_away = |session, absence_ns| {
+            let left = || self.left.get(&session).copied().unwrap_or(since);
+            !is_connected(session) && now.since(left()) >= absence_ns
         };
-        let mut chosen = None;
         for rank in sessions.candidates(opener, search.away) {
             search.away = Some(rank);
-            if is_away(rank.session) && self.under_way.insert(rank.session) {
-                chosen = Some(rank);
-                break;
+            if is_away(rank.session, ABSENCE_NS) && self.under_way.insert(rank.session) {
+                return Some(rank);
             }
         }
-        if chosen.is_none() && largest != opener {
-            for rank in sessions.candidates(opener, search.any) {
-                search.any = Some(rank);
-                if self.under_way.insert(rank.session) {
-                    chosen = Some(rank);
-                    break;
-                }
+        let may_be_long = now.since(since) >= LONG_ABSENCE_NS;
+        for rank in sessions
+            .ranks_after(self.long_away)
+            .take_while(|_| may_be_long)
+        {
+            self.long_away = Some(rank);
+            let is_long_away = rank.owner != largest && is_away(rank.session, LONG_ABSENCE_NS);
+            if is_long_away && self.under_way.insert(rank.session) {
+                return Some(rank);
             }
         }
-        chosen
+        if largest == opener {
+            return None;
+        }
+        sessions.candidates(opener, search.any).find(|rank| {
+            search.any = Some(*rank);
+            self.under_way.insert(rank.session)
+        })
     }
 
     /// An eviction was applied.
@@ -96,6 +107,7 @@ impl Evictions {
         self.since.get_or_insert(now);
         if !self.searches.is_empty() {
             self.searches.clear();
+            self.long_away = None;
         }
         if self.left.len() > SESSIONS_MAX {
             self.left
@@ -132,5 +144,27 @@ mod tests {
             .map(|rank| rank.session)
             .collect();
         assert_eq!((chosen.len(), looks.get()), (10, 100));
+    }
+
+    #[test]
+    fn sessions_that_were_left_behind_long_ago_go_before_those_in_use() {
+        let (mut state, service) = (State::new(LogMachine::default()), Owner(5));
+        for (token, owner) in (1..).zip([Owner(1), Owner(9), service, service, service]) {
+            state.apply(Slot(token), Entry::Open { token, owner }.alone(), |_, _| {});
+        }
+        let used: Vec<_> = state.sessions.candidates(service, None).collect();
+        let is_connected = |session| used.iter().any(|rank| rank.session == session);
+        let mut evictions = Evictions::default();
+        for (now, opener, loser) in [
+            (0, service, None),
+            (LONG_ABSENCE_NS - 1, service, None),
+            (LONG_ABSENCE_NS, service, Some(Owner(1))),
+            (LONG_ABSENCE_NS, Owner(2), Some(Owner(9))),
+            (LONG_ABSENCE_NS, Owner(2), Some(service)),
+        ] {
+            let chosen = evictions.choose(Time(now), opener, &mut state.sessions, is_connected);
+            assert_eq!(chosen.map(|rank| rank.owner), loser);
+            evictions.end_turn(Time(now), &state.sessions);
+        }
     }
 }

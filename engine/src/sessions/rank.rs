@@ -19,7 +19,8 @@ pub enum Use {
 /// The rank of a session among those that can be evicted. The fields are compared in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
-    owner: Owner,
+    /// Who opened it.
+    pub owner: Owner,
     used: Use,
     /// The slot in which it was last active.
     pub active: Slot,
@@ -110,6 +111,12 @@ impl Ranks {
         }
     }
 
+    /// The sessions of all owners behind `after`.
+    pub fn after(&self, after: Option<Rank>) -> impl Iterator<Item = Rank> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.ranks.range((from, Bound::Unbounded)).copied()
+    }
+
     /// The sessions of one owner behind `after`, those to be evicted first at the front.
     pub fn of(&self, owner: Owner, after: Option<Rank>) -> impl Iterator<Item = Rank> {
         let first = Rank {
@@ -119,8 +126,7 @@ impl Ranks {
             session: SessionId::NONE,
         };
         let after = after.filter(|rank| rank.owner == owner).unwrap_or(first);
-        let behind = (Bound::Excluded(after), Bound::Unbounded);
-        let ranks = self.ranks.range(behind).copied();
-        ranks.take_while(move |rank| rank.owner == owner)
+        self.after(Some(after))
+            .take_while(move |rank| rank.owner == owner)
     }
 }

@@ -199,7 +199,7 @@ pub const BUGS: &[Bug] = &[
         LINEARIZABLE,
         &[edit(
             "engine/src/admission/evictions.rs",
-            "«!is_connected(session)» && now.since(left) >= ABSENCE_NS",
+            "«!is_connected(session)» && now.since(left()) >= absence_ns",
             "{ let _ = &is_connected; true }",
         )],
     ),
