@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use synod_node::metrics;
+
 use crate::common::{Files, Finished, Replica, directory, run, wait_until};
 
 /// The files of a cluster that begins with three replicas. Nobody but the fourth one and the clients knows the fourth.
@@ -91,8 +93,24 @@ fn tools_find_a_leader_that_was_added_after_their_file_was_written() {
         .filter(|line| !line.starts_with("4 ="))
         .collect();
     std::fs::write(&file, founders.join("\n")).expect("written");
-    let _replicas: Vec<_> = (1..=4).map(|id| files.start(id, true)).collect();
+    let mut replicas: Vec<_> = (1..=4).map(|id| files.start(id, true)).collect();
     assert_eq!(files.admin(&["add", "4"]).code, Some(0));
+    // It is away at an election, and its address with it.
+    wait_until("a founder leads", || {
+        files.admin(&["transfer", "--to", "1"]).code == Some(0)
+    });
+    drop(replicas.pop());
+    wait_until("its links are down", || {
+        (1..=3).all(|id| files.counter(id, metrics::LINKS_UP) == Some(2))
+    });
+    wait_until("another one leads", || {
+        files.admin(&["transfer", "--to", "2"]).code == Some(0)
+    });
+    replicas.push(files.start(4, false));
+    let has_four = |finished: Finished| finished.json()["replicas"].get(3).is_some();
+    wait_until("status has it", || {
+        has_four(files.admin(&["status", "--json"]))
+    });
     wait_until("the new one leads", || {
         files.admin(&["transfer", "--to", "4"]).code == Some(0)
     });
@@ -105,10 +123,6 @@ fn tools_find_a_leader_that_was_added_after_their_file_was_written() {
         "{}",
         one.stderr
     );
-    let has_four = |finished: Finished| finished.json()["replicas"].get(3).is_some();
-    wait_until("status has it", || {
-        has_four(files.admin(&["status", "--json"]))
-    });
     wait_until("top has it", || {
         has_four(run(&["top", "--config", &file, "--once", "--json"]))
     });

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 
 use super::Driver;
-use crate::ids::ReplicaSet;
+use crate::ids::{ReplicaId, ReplicaSet};
 use crate::output::Leadership;
 use crate::seams::{Network, SnapshotStore, StateMachine, Wal};
 use crate::wire::client::ServerMessage;
@@ -13,6 +13,9 @@ use crate::wire::client::ServerMessage;
 pub(super) struct Announced {
     leadership: Leadership,
     members: ReplicaSet,
+    /// Those among them whose addresses were not known, and whether one of these has connected since.
+    unknown: ReplicaSet,
+    is_outdated: bool,
 }
 
 impl Announced {
@@ -21,7 +24,14 @@ impl Announced {
         Announced {
             leadership: Leadership::UNKNOWN,
             members,
+            unknown: ReplicaSet::default(),
+            is_outdated: false,
         }
+    }
+
+    /// A member that was added later is known only by its connection.
+    pub(super) fn note_link(&mut self, peer: ReplicaId) {
+        self.is_outdated |= self.unknown.contains(peer);
     }
 }
 
@@ -30,9 +40,15 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     #[inline]
     pub(super) fn announce(&mut self) {
         let members = self.replica.config().voters;
-        if self.out.leadership.is_some() || members != self.announced.members {
+        let has_addresses =
+            std::mem::take(&mut self.announced.is_outdated) && self.knows_more_addresses();
+        if self.out.leadership.is_some() || members != self.announced.members || has_addresses {
             self.announce_news(members);
         }
+    }
+
+    fn knows_more_addresses(&self) -> bool {
+        !self.network.addresses(self.announced.unknown).is_empty()
     }
 
     #[inline(never)]
@@ -46,6 +62,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.announced.members = members;
         let mut frames = BytesMut::new();
         let addresses = self.network.addresses(members);
+        let is_unknown = |member: &ReplicaId| addresses.iter().all(|(known, _)| known != member);
+        self.announced.unknown = members.iter().filter(is_unknown).collect();
         if !addresses.is_empty() {
             // They come first, so that a client can go to a leader that is new to it.
             frames.extend_from_slice(&ServerMessage::Addresses(addresses).encode());

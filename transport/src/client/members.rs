@@ -8,7 +8,7 @@ use crate::address::Address;
 
 impl Client {
     /// The configured replicas, and the further members of which this client has been told, in the order of their ids. Replicas tell
-    /// that with the [leader](Client::leader), but leave out an added member that was not connected to them at its election.
+    /// that with the [leader](Client::leader), but leave out an added member that has not been connected to them since its election.
     pub fn replicas(&self) -> Vec<(ReplicaId, Address)> {
         let mut replicas = self.config().replicas.clone();
         replicas.extend_from_slice(&self.shared().learned().borrow());
