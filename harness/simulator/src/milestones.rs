@@ -55,6 +55,7 @@ milestones! {
     QueryEarly "query-early" (QUERIES_EARLY): "a new leader answered a query while an earlier one could have a lease",
     QueryDeferred "query-deferred" (QUERIES_DEFERRED): "a query had to wait because it concerned what a new leader had recovered",
     LeaseTermsChanged "lease-terms-changed": "the agreed log said anew how long leases last",
+    QueryPostponed "query-postponed" (QUERIES_POSTPONED): "a query waited because its client had a backlog of answers",
     QueryStale "query-stale" (QUERIES_STALE): "a replica answered a query at once from what it had applied",
     ReadIndexAsked "read-index-asked" (READ_INDEXES): "a replica asked the leader up to where it has to apply for a query",
     QueryRefused "query-refused" (QUERIES_REFUSED): "a query was refused",

@@ -7,12 +7,18 @@ use bytes::Bytes;
 
 use synod_engine::ids::{ClientId, ReplicaId};
 use synod_engine::metrics::Report;
+use synod_engine::random::SplitMix64;
 use synod_engine::seams::Network;
 use synod_engine::wire::{FRAME_PREFIX_BYTES, Frame, Lane};
 
 /// Clones share the contents.
 #[derive(Clone, Default)]
-pub struct Outbox(Rc<RefCell<Sent>>);
+pub struct Outbox {
+    sent: Rc<RefCell<Sent>>,
+    turns: u64,
+    /// For how many turns at a time a client seems to have a backlog of replies, which is so in a quarter of them. Real ones are too short.
+    backlog_turns: Option<u64>,
+}
 
 #[derive(Default)]
 pub struct Sent {
@@ -27,9 +33,18 @@ pub struct Sent {
 }
 
 impl Outbox {
+    /// Clients have backlogs in a third of the seeds.
+    pub fn new(seed: u64) -> Outbox {
+        let drawn = SplitMix64::new(!seed).below(9) as usize;
+        Outbox {
+            backlog_turns: [2, 20, 100].get(drawn).copied(),
+            ..Outbox::default()
+        }
+    }
+
     /// Moves everything sent to `taken`, which must be empty.
     pub fn take(&self, taken: &mut Sent) {
-        std::mem::swap(&mut *self.0.borrow_mut(), taken);
+        std::mem::swap(&mut *self.sent.borrow_mut(), taken);
     }
 }
 
@@ -55,25 +70,32 @@ impl Sent {
 
 impl Network for Outbox {
     fn send(&mut self, to: ReplicaId, lane: Lane, frame: Frame) {
-        let mut sent = self.0.borrow_mut();
+        let mut sent = self.sent.borrow_mut();
         let joined = sent.join(frame);
         sent.frames.push((to, lane, joined));
     }
 
     fn reply(&mut self, client: ClientId, frame: Bytes) {
         let frame = frame.slice(FRAME_PREFIX_BYTES..);
-        self.0.borrow_mut().replies.push((client, frame));
+        self.sent.borrow_mut().replies.push((client, frame));
     }
 
     fn expel(&mut self, client: ClientId) {
-        self.0.borrow_mut().expelled.push(client);
+        self.sent.borrow_mut().expelled.push(client);
     }
 
     fn announce(&mut self, frame: Bytes) {
-        self.0.borrow_mut().announced = Some(frame.slice(FRAME_PREFIX_BYTES..));
+        self.sent.borrow_mut().announced = Some(frame.slice(FRAME_PREFIX_BYTES..));
     }
 
-    fn flush(&mut self) {}
+    fn has_reply_backlog(&self, client: ClientId) -> bool {
+        self.backlog_turns
+            .is_some_and(|turns| self.turns / turns % 4 == client.0 % 4)
+    }
+
+    fn flush(&mut self) {
+        self.turns += 1;
+    }
 
     fn report_metrics(&self, _report: &mut Report<'_>) {}
 }

@@ -49,7 +49,7 @@ impl<S: Seams> Member<S> {
         let (core, opened) = self.replay(plan, &mut recovery, agreement)?;
         let store = SimulatedStore::open(self.snapshots.clone(), plan.parts_read_max);
         let wal = SimulatedWal::new(core, opened.last);
-        let outbox = Outbox::default();
+        let outbox = Outbox::new(plan.seed);
         let driver = recovery.start(
             self.clock.at(now),
             seams.wal(self.id, wal.clone()),
