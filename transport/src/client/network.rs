@@ -19,6 +19,8 @@ const TURN_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// While replies wait to be read, the requests of so many turns leave together. Fewer would make short slots, and more would leave the
 /// replica idle meanwhile.
 const GATHERED_TURNS: usize = 4;
+/// So many bytes of one connection do not wait for those of the others, so that the replica opens them while the next ones are sealed.
+const PROMPT_BYTES_MIN: usize = 16 << 10;
 /// When to try again after a socket had no room. It usually has within this time.
 const BLOCKED_WAIT: Duration = Duration::from_millis(1);
 /// Between two spare connections that this process begins. They are not urgent, and replicas have better things to do when
@@ -156,7 +158,11 @@ impl Turning {
         for clients in listed.drain(..) {
             self.lines.attend(&clients);
             // Hundreds of connections don't fit into the cache of a CPU, so each is finished before the next one.
+            let before = *bytes;
             self.post(bytes);
+            if *bytes - before >= PROMPT_BYTES_MIN {
+                self.sockets.flush();
+            }
         }
         self.taken.clients = listed;
     }
