@@ -7,7 +7,9 @@
 //!   cluster starts.
 //! - Otherwise it needs answers from so many peers that they include another member of every accept quorum that it may
 //!   have belonged to, and must first hold everything that those peers knew to be chosen when they answered.
-//! - The only founder needs no answer, but waits for a while if it was told of others, which may have been added since.
+//! - The only founder needs no answer.
+//! - Only the answers of founders count for these rules. But if it was told of other replicas, those may be the cluster by now, and it
+//!   would found a second one. So it gives them much longer to answer.
 //!
 //! This does not make a wiped disk safe: a peer that has restarted may no longer know who took part, and the newest
 //! values may be accepted but not yet known to be chosen. It detects what can be detected.
@@ -15,6 +17,9 @@
 use crate::config::Config;
 use crate::ids::{Lsn, REPLICAS_MAX, ReplicaId, Slot, Time};
 use crate::message::Known;
+
+/// In so many election timeouts, even a member that does not know the address of this replica has connected to it.
+const LATER_MEMBERS_TIMEOUTS: u64 = 15;
 
 #[derive(Clone, Debug)]
 pub struct Newcomer {
@@ -54,11 +59,15 @@ impl Newcomer {
             return false;
         }
         let quorums = &config.quorums;
-        let answered = self.answers.iter().flatten().count();
+        let founders = &self.answers[..=usize::from(config.replicas)];
+        let answered = founders.iter().flatten().count();
         let chosen = self.answers.iter().flatten().max().copied();
         let chosen = chosen.unwrap_or(Slot::ZERO);
         let others = usize::from(config.replicas) - 1;
         let waited = now.since(self.since) >= config.timers.election_timeout_ns;
+        if chosen == Slot::ZERO && self.awaits_later_members(now, config) {
+            return false;
+        }
         if others == 0 {
             return waited;
         }
@@ -67,5 +76,11 @@ impl Newcomer {
             return true;
         }
         waited && chosen == Slot::ZERO && answered + 1 >= quorums.connected()
+    }
+
+    fn awaits_later_members(&self, now: Time, config: &Config) -> bool {
+        let mut later = config.peers.iter().filter(|peer| peer.0 > config.replicas);
+        later.any(|peer| self.answers[usize::from(peer.0)].is_none())
+            && now.since(self.since) < LATER_MEMBERS_TIMEOUTS * config.timers.election_timeout_ns
     }
 }

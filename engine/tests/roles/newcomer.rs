@@ -158,10 +158,24 @@ fn the_only_founder_gives_the_peers_that_it_was_told_of_time_to_answer() {
     grown.peers = ReplicaSet::first(3);
     let mut one = One::restarted(grown, Incarnation::FOUNDING, |_, _| {});
     one.replica.begin_as_newcomer(Time(0));
-    one.at(100).tick();
+    one.at(4_000).tick();
     assert_eq!(one.records, []);
-    one.at(1_000).tick();
+    one.at(5_000).tick();
     assert_eq!(one.records.first(), Some(&VOTE));
+}
+
+#[test]
+fn replicas_that_are_no_founders_are_waited_for_and_make_no_quorum() {
+    for (answering, may_vote) in [(&[2, 3][..], false), (&[4, 5], false), (&[2, 4, 5], true)] {
+        let mut grown = config(3);
+        grown.peers = ReplicaSet::first(5);
+        let mut one = One::new(grown);
+        one.replica.begin_as_newcomer(Time(0));
+        for from in answering {
+            one.at(1_000).receive(*from, known(false, 0));
+        }
+        assert_eq!(one.records.contains(&VOTE), may_vote, "{answering:?}");
+    }
 }
 
 fn ask(one: &mut One, from: u8) -> (bool, u64) {
