@@ -186,3 +186,24 @@ fn members_that_cannot_go_and_those_that_have_gone_are_told_in_one_line() {
     );
     assert_eq!(files.client(&["get", "colour"]).stdout, "blue\n");
 }
+
+#[test]
+fn no_cluster_is_founded_by_a_replica_that_does_not_list_all_founders() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 2);
+    let toml = files
+        .replica_toml(1)
+        .replace("[peers]", "founders = 3\n[peers]");
+    std::fs::write(files.config(1), toml).expect("written");
+    let config = files.config(1).display().to_string();
+    let refused = run(&[
+        "replica",
+        "--init",
+        "--exit-with-parent",
+        "--config",
+        &config,
+    ]);
+    assert_eq!(refused.code, Some(2), "{}", refused.stderr);
+    assert!(refused.complaint().contains("lacks the founding replica 3"));
+    assert!(!directory.path().join("data-1").exists());
+}

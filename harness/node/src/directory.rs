@@ -1,7 +1,7 @@
 //! Creating the data directory of a replica, and why one is not used, with what to do about it.
 
 use synod_engine::config::BATCH_BYTES_CEILING;
-use synod_engine::ids::Incarnation;
+use synod_engine::ids::{Incarnation, ReplicaId, ReplicaSet};
 use synod_process::failure::usage;
 use synod_process::open_files;
 use synod_process::random::random_u64;
@@ -34,6 +34,17 @@ impl ReplicaConfig {
         check_values(self, self.storage.segment_bytes)?;
         if !self.is_founder() {
             return self.make_later("--init");
+        }
+        let is_unlisted =
+            |id: &ReplicaId| *id != self.engine.replica && !self.engine.peers.contains(*id);
+        if let Some(ReplicaId(founder)) = ReplicaSet::first(self.engine.replicas)
+            .iter()
+            .find(is_unlisted)
+        {
+            return Err(usage(format!(
+                "--init: a replica with this id would found a cluster, but [peers] lacks the founding replica {founder}; to join a \
+                 cluster that exists, use --readmit"
+            )));
         }
         synod_storage::init(&self.storage).map_err(|error| refused(&error, "--init"))
     }
