@@ -135,8 +135,9 @@ impl Change<'_> {
             replica.id.0,
             replica.host().name()
         );
+        // Its id may be that of a founder, for which --init would mean a new cluster.
         replica
-            .start(&path, &self.inventory.name, &["--init"])
+            .start(&path, &self.inventory.name, &["--readmit"])
             .await
     }
 

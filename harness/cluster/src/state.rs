@@ -57,7 +57,7 @@ pub struct Beginning {
     /// How many there were.
     pub founders: u8,
     pub options: UpArguments,
-    /// The highest id that any replica has had.
+    /// The id that was given out last.
     pub last_id: u8,
 }
 
@@ -83,7 +83,7 @@ impl Started {
         })
     }
 
-    /// The id of the next replica. One that was used before comes last: its old disk may still lie somewhere.
+    /// The id of the next replica. They go round, so that one is used again as late as possible: its old disk may still lie somewhere.
     pub fn next_id(&mut self) -> anyhow::Result<ReplicaId> {
         let last_id = self.beginning()?.last_id;
         let is_free = |id: &u8| !self.replicas.contains_key(&id.to_string());
@@ -96,7 +96,7 @@ impl Started {
             ))
         })?;
         if let Some(beginning) = &mut self.beginning {
-            beginning.last_id = last_id.max(id);
+            beginning.last_id = id;
         }
         Ok(ReplicaId(id))
     }
