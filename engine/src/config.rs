@@ -12,7 +12,7 @@ pub struct Config {
     pub replica: ReplicaId,
     /// How many replicas founded the cluster. They have the ids 1 to `replicas`; those that were added later have others.
     pub replicas: u8,
-    /// The replicas that this one was told of, with or without itself.
+    /// The replicas that this one was told of, with or without itself. A replica adds those that connect to it.
     pub peers: ReplicaSet,
     /// The replicas that vote. It begins with the founding ones, and the replica keeps it as its log says.
     pub voters: ReplicaSet,

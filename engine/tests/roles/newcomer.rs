@@ -4,6 +4,8 @@ use synod_engine::entry::Readmission;
 use synod_engine::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot, Time};
 use synod_engine::message::{HeartbeatRole, Known, Message, Record, Value};
 use synod_engine::metrics;
+use synod_engine::output::Output;
+use synod_engine::replica::Input;
 
 use super::ballot;
 use super::one::{ME, One, chosen, config, heartbeat, leading, prepare, set, value};
@@ -245,4 +247,12 @@ fn a_peer_knows_who_took_part_from_its_own_disk() {
         (ask(&mut one, 2), ask(&mut one, 3)),
         ((false, 0), (true, 0))
     );
+}
+
+#[test]
+fn a_replica_without_a_leader_turns_to_whoever_connects() {
+    let mut one = One::new(config(3));
+    let (later, mut out) = (ReplicaId(7), Output::default());
+    one.replica.step(Time(0), Input::LinkReady(later), &mut out);
+    assert!(out.messages.iter().any(|sent| sent.to.contains(later)));
 }
