@@ -105,8 +105,9 @@ impl Retention {
     pub fn new(config: &Config, found: &Found) -> Retention {
         let newest = found.complete.last().map_or(0, |snapshot| snapshot.bytes);
         let distance = distance(&config.limits, newest);
-        let founders = u64::from(config.replicas);
-        let share = distance / founders * (u64::from(config.replica.0 - 1) % founders);
+        // A cluster that began with fewer, as a restored one does, is expected to grow.
+        let places = u64::from(config.replicas).max(3);
+        let share = distance / places * (u64::from(config.replica.0 - 1) % places);
         Retention {
             complete: found.complete.to_vec(),
             log: LogExtent::new(found.segments),

@@ -144,8 +144,9 @@ fn snapshots_are_due_by_their_size() {
 
 #[test]
 fn replicas_take_their_first_one_at_different_times() {
-    let due = |replica| {
+    let due = |replica, founders| {
         let mut config = config();
+        config.replicas = founders;
         config.replica = ReplicaId(replica);
         let found = Found {
             complete: &[],
@@ -155,7 +156,9 @@ fn replicas_take_their_first_one_at_different_times() {
         };
         Retention::new(&config, &found).due_at_bytes
     };
-    assert_eq!([due(1), due(2), due(3)], [250, 333, 416]);
+    for founders in [1, 3] {
+        assert_eq!([1, 2, 3].map(|id| due(id, founders)), [250, 333, 416]);
+    }
     assert_eq!(start(&[info(3, 10)], 170).due_at_bytes, 80);
 }
 
