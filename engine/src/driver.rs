@@ -293,7 +293,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                 self.replica.step(now, Input::PeerGone(peer), &mut self.out);
             }
             Arrival::LinkReady { peer } => {
-                self.announced.note_link(peer);
+                self.announced.has_new_link = true;
                 self.replica
                     .step(now, Input::LinkReady(peer), &mut self.out);
             }

@@ -213,8 +213,9 @@ pub trait Network {
     /// next announcement.
     fn announce(&mut self, frame: Bytes);
 
-    /// Where these replicas are found, as `HOST:PORT`, as far as that is known.
-    fn addresses(&self, _of: ReplicaSet) -> Vec<(ReplicaId, String)> {
+    /// Where these replicas are found, as `HOST:PORT`, as far as that is known. Those in `later` were added or readmitted, so the
+    /// configuration may have the address of an earlier machine.
+    fn addresses(&self, _of: ReplicaSet, _later: ReplicaSet) -> Vec<(ReplicaId, String)> {
         Vec::new()
     }
 

@@ -83,6 +83,45 @@ fn a_machine_is_replaced_while_the_cluster_works() {
 }
 
 #[test]
+fn the_id_of_a_founder_is_given_to_a_machine_that_nobody_lists() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 3);
+    let write = |id, toml: String| {
+        let lines: Vec<_> = toml
+            .lines()
+            .filter(|line| !line.starts_with("3 = "))
+            .collect();
+        let toml = lines.join("\n").replace("[peers]", "founders = 1\n[peers]");
+        std::fs::write(files.config(id), toml).expect("written");
+    };
+    let read = |id| std::fs::read_to_string(files.config(id)).expect("it was written");
+    let [old, new] = [0, 2].map(|at| format!(":{}", files.ports[at]));
+    let moved = read(1).replace(&old, &new);
+    (1..=2).for_each(|id| write(id, read(id)));
+    let admin = |arguments: &[&str]| {
+        let finished = files.admin(arguments);
+        assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    };
+    let (first, _second) = (files.start(1, true), files.start(2, true));
+    assert_eq!(files.client(&["put", "colour", "blue"]).code, Some(0));
+    admin(&["replace", "1", "2"]);
+    assert_eq!(first.ended(), Some(2));
+
+    write(1, moved.replace("data-1", "data-of-a-second-cluster"));
+    assert_eq!(files.start(1, true).ended(), Some(2));
+    let log = std::fs::read_to_string(files.log(1)).expect("a log");
+    assert!(log.contains("--readmit"), "{log}");
+
+    write(1, moved.replace("data-1", "data-of-the-new-machine"));
+    let _moved = crate::readmission::readmit(&files, 1);
+    admin(&["add", "1"]);
+    wait_until("it leads", || {
+        files.admin(&["transfer", "--to", "1"]).code == Some(0)
+    });
+    assert_eq!(files.client(&["get", "colour"]).stdout, "blue\n");
+}
+
+#[test]
 fn tools_find_a_leader_that_was_added_after_their_file_was_written() {
     let directory = directory();
     let files = files_with_a_fourth(directory.path());

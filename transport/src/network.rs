@@ -155,9 +155,9 @@ impl Network for QuicNetwork {
         self.dirty.extend(self.mesh.gateway.announce(frame));
     }
 
-    fn addresses(&self, of: ReplicaSet) -> Vec<(ReplicaId, String)> {
+    fn addresses(&self, of: ReplicaSet, later: ReplicaSet) -> Vec<(ReplicaId, String)> {
         let caller = |peer| Some(self.mesh.link(peer)?.connection()?.remote_address());
-        members::addresses(of, &self.peers, caller)
+        members::addresses(of, later, &self.peers, caller)
     }
 
     fn flush(&mut self) {

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 
 use super::Driver;
-use crate::ids::{ReplicaId, ReplicaSet};
+use crate::ids::{ReplicaId, ReplicaSet, Slot};
 use crate::output::Leadership;
 use crate::seams::{Network, SnapshotStore, StateMachine, Wal};
 use crate::wire::client::ServerMessage;
@@ -13,9 +13,10 @@ use crate::wire::client::ServerMessage;
 pub(super) struct Announced {
     leadership: Leadership,
     members: ReplicaSet,
-    /// Those among them whose addresses were not known, and whether one of these has connected since.
-    unknown: ReplicaSet,
-    is_outdated: bool,
+    /// `None` before the first announcement.
+    addresses: Option<Vec<(ReplicaId, String)>>,
+    /// A peer has connected since, perhaps from an address that was not known.
+    pub(super) has_new_link: bool,
 }
 
 impl Announced {
@@ -24,14 +25,9 @@ impl Announced {
         Announced {
             leadership: Leadership::UNKNOWN,
             members,
-            unknown: ReplicaSet::default(),
-            is_outdated: false,
+            addresses: None,
+            has_new_link: false,
         }
-    }
-
-    /// A member that was added later is known only by its connection.
-    pub(super) fn note_link(&mut self, peer: ReplicaId) {
-        self.is_outdated |= self.unknown.contains(peer);
     }
 }
 
@@ -41,14 +37,22 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     pub(super) fn announce(&mut self) {
         let members = self.replica.config().voters;
         let has_addresses =
-            std::mem::take(&mut self.announced.is_outdated) && self.knows_more_addresses();
+            std::mem::take(&mut self.announced.has_new_link) && self.knows_more_addresses();
         if self.out.leadership.is_some() || members != self.announced.members || has_addresses {
             self.announce_news(members);
         }
     }
 
     fn knows_more_addresses(&self) -> bool {
-        !self.network.addresses(self.announced.unknown).is_empty()
+        let told = self.announced.addresses.as_ref();
+        told.is_some_and(|told| self.addresses().iter().any(|each| !told.contains(each)))
+    }
+
+    fn addresses(&self) -> Vec<(ReplicaId, String)> {
+        let members = self.replica.config().voters;
+        let is_later = |id: &ReplicaId| self.replica.members().since(*id) > Slot::ZERO;
+        self.network
+            .addresses(members, members.iter().filter(is_later).collect())
     }
 
     #[inline(never)]
@@ -61,9 +65,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         self.announced.members = members;
         let mut frames = BytesMut::new();
-        let addresses = self.network.addresses(members);
-        let is_unknown = |member: &ReplicaId| addresses.iter().all(|(known, _)| known != member);
-        self.announced.unknown = members.iter().filter(is_unknown).collect();
+        let addresses = self.addresses();
+        self.announced.addresses = Some(addresses.clone());
         if !addresses.is_empty() {
             // They come first, so that a client can go to a leader that is new to it.
             frames.extend_from_slice(&ServerMessage::Addresses(addresses).encode());

@@ -12,9 +12,14 @@ use super::orders::{Callee, Calling, Orders};
 use super::persistence::Persistence;
 use super::refusal::Refusal;
 use super::shared::Shared;
+use crate::address::Address;
 use crate::handshake::{HandshakeError, Local};
 use crate::lookup::Lookup;
 use crate::rate_limited_log;
+
+/// A listed id may have been given to another machine. But the addresses that replicas have of each other need not be within reach of
+/// a client. So they are tried only after attempts have failed for this long. By then, nobody says of a dead replica that it leads.
+const MOVED_AFTER: Duration = Duration::from_secs(1);
 
 /// Waits until this is so.
 async fn until(sought: &mut watch::Receiver<ReplicaSet>, is_so: impl Fn(ReplicaSet) -> bool) {
@@ -29,7 +34,11 @@ pub struct Dialler {
     pub held: mpsc::Sender<()>,
     pub dialling: Dialling,
     pub lookup: Lookup,
-    /// Another address that was named for a replica which was added later. Those who name them need not agree, so both are tried in turn.
+    /// Its address in the configuration, if it is listed there.
+    pub listed: Option<Address>,
+    /// Since when all attempts have failed.
+    pub failing_since: Option<Instant>,
+    /// Another address that was named for the replica. Those who name them need not agree, so both are tried in turn.
     pub other: Option<Lookup>,
     pub replica: ReplicaId,
     pub local: Local,
@@ -171,16 +180,31 @@ impl Dialler {
     /// Makes one attempt. If it fails, the next one goes to the other address, if there is one.
     async fn dial(&mut self) -> Result<Calling, HandshakeError> {
         let dialled = self.dial_each().await;
-        if dialled.is_err() {
-            let latest = self.clients.learned_address(self.replica);
-            if let Some(moved) = latest.and_then(|latest| self.lookup.moved_to(latest)) {
-                self.other = Some(moved);
-            }
-            if let Some(other) = &mut self.other {
-                std::mem::swap(&mut self.lookup, other);
-            }
+        match dialled {
+            Ok(_) => self.failing_since = None,
+            Err(_) => self.change_address(),
         }
         dialled
+    }
+
+    fn change_address(&mut self) {
+        let since = *self.failing_since.get_or_insert_with(Instant::now);
+        let next = match &self.listed {
+            None => self.clients.learned_address(self.replica),
+            Some(listed) if listed != self.lookup.address() => Some(listed.clone()),
+            Some(_) if since.elapsed() < MOVED_AFTER => None,
+            Some(_) => self.orders.siblings.other_address(self.replica),
+        };
+        match next.and_then(|next| self.lookup.moved_to(next)) {
+            // It has the results of its lookups.
+            Some(next) if self.other.as_ref().map(Lookup::address) == Some(next.address()) => {}
+            Some(next) => self.other = Some(next),
+            None if self.listed.is_some() => return,
+            None => {}
+        }
+        if let Some(other) = &mut self.other {
+            std::mem::swap(&mut self.lookup, other);
+        }
     }
 
     /// Tries every address that its name has.

@@ -139,12 +139,15 @@ struct Diallers {
 impl Diallers {
     fn to(&self, replica: ReplicaId, address: &Address) -> Dialler {
         let config = &self.config;
+        let is_listed = config.replicas.iter().any(|(id, _)| *id == replica);
         Dialler {
             clients: Arc::clone(&self.clients),
             orders: Arc::clone(&self.orders),
             held: self.hold.clone(),
             dialling: self.dialling.clone(),
             lookup: Lookup::new(address.clone(), self.family, config.resolver.clone()),
+            listed: is_listed.then(|| address.clone()),
+            failing_since: None,
             other: None,
             replica,
             local: local(config.cluster),

@@ -8,6 +8,7 @@ use synod_engine::wire::client::{ReplicaStatus, ServerMessage};
 use tokio::sync::{Notify, oneshot};
 
 use super::refusal::Refusal;
+use crate::address::Address;
 use crate::driver::streams::OutStream;
 
 /// The number of consecutive refusals for lack of a place after which this is reported as an error.
@@ -19,6 +20,10 @@ const SECOND_LOOK_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub struct ReplicaState {
     pub configured: bool,
+    /// Where another replica has last said that it is.
+    pub named: Option<Address>,
+    /// Whether that has ever changed.
+    pub has_moved: bool,
     /// The connection, if it can be used, and what is queued for it.
     pub up: Option<(usize, OutStream)>,
     was_up: bool,

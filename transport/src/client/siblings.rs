@@ -79,10 +79,26 @@ impl Siblings {
 
     /// Nothing comes back from the leader, whoever has noticed that.
     pub fn lose_leader(&self) {
-        let first = self.lock().all.first().and_then(Weak::upgrade);
-        if let Some(first) = first {
+        if let Some(first) = self.first() {
             first.lose_leader();
         }
+    }
+
+    /// Where other replicas say that this one is, if that has changed, or if one that is connected says that it leads.
+    pub fn other_address(&self, replica: ReplicaId) -> Option<Address> {
+        let first = self.first()?;
+        let mut core = first.lock();
+        let connected = core.replicas.iter().filter(|each| !each.is_missed());
+        let leads = connected
+            .filter_map(|each| each.announced?.1)
+            .any(|leader| leader == replica);
+        let state = core.replica(replica);
+        state.named.clone().filter(|_| leads || state.has_moved)
+    }
+
+    /// The connections that search for all others.
+    fn first(&self) -> Option<Arc<Shared>> {
+        self.lock().all.first()?.upgrade()
     }
 
     /// These connections lead to the leader only.

@@ -301,8 +301,10 @@ impl Network for DirectNetwork {
         self.endpoint.announce(frame);
     }
 
-    fn addresses(&self, of: ReplicaSet) -> Vec<(ReplicaId, String)> {
-        members::addresses(of, &self.peers, |peer| self.endpoint.remote_address(peer))
+    fn addresses(&self, of: ReplicaSet, later: ReplicaSet) -> Vec<(ReplicaId, String)> {
+        members::addresses(of, later, &self.peers, |peer| {
+            self.endpoint.remote_address(peer)
+        })
     }
 
     fn flush_peers(&mut self) {

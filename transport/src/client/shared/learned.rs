@@ -36,9 +36,13 @@ impl Core {
     /// A replica says where the members of the cluster are. What this process was told itself is not changed by that.
     pub(super) fn hear_addresses(&mut self, addresses: &[(ReplicaId, String)]) {
         for (replica, address) in addresses {
-            if let Ok(address) = address.parse()
-                && self.learn(*replica, &address)
-            {
+            let Ok(address) = address.parse::<Address>() else {
+                continue;
+            };
+            let state = self.replica(*replica);
+            let before = state.named.replace(address.clone());
+            state.has_moved |= before.is_some_and(|before| before != address);
+            if self.learn(*replica, &address) {
                 self.news.learned.push((*replica, address));
             }
         }

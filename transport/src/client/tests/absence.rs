@@ -42,6 +42,8 @@ impl Process {
                 held: mpsc::channel(1).0,
                 dialling: dialling.clone(),
                 lookup: Lookup::new(address(1).into(), Family::V4, Resolver::default()),
+                listed: None,
+                failing_since: None,
                 other: None,
                 replica: REPLICA,
                 local: local(CLUSTER),
