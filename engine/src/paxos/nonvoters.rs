@@ -19,6 +19,8 @@ pub struct NonVoter {
     pub incarnation: Option<Incarnation>,
     /// It holds every slot up to this one.
     pub held: Slot,
+    /// The replicas that it hears.
+    pub heard_from: ReplicaSet,
 }
 
 impl NonVoters {
@@ -36,6 +38,7 @@ impl NonVoters {
             at: now,
             incarnation,
             held: heartbeat.commit_index,
+            heard_from: heartbeat.heard_from,
         });
     }
 

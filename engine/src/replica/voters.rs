@@ -26,6 +26,14 @@ pub enum VoterRefusal {
     /// The leader has not heard from it.
     #[error("replica {} is not heard by the leader: start it first", .0.0)]
     Silent(ReplicaId),
+    /// The two could not form a quorum together.
+    #[error("replica {} does not hear replica {} yet: if that lasts, see whether its [peers] list that one", replica.0, member.0)]
+    Unlinked {
+        /// The replica to be added.
+        replica: ReplicaId,
+        /// A member that is connected to the leader.
+        member: ReplicaId,
+    },
     /// Its disk has voted in an earlier membership.
     #[error("the disk of replica {} has voted before: it has to begin with an empty one", .0.0)]
     HasVoted(ReplicaId),
@@ -71,6 +79,7 @@ impl VoterRefusal {
             VoterRefusal::NotLeader
             | VoterRefusal::Busy
             | VoterRefusal::Silent(_)
+            | VoterRefusal::Unlinked { .. }
             | VoterRefusal::Behind { .. }
             | VoterRefusal::Disconnected { .. }
             | VoterRefusal::Leads(_) => true,
@@ -128,6 +137,13 @@ impl Replica {
         let slots = self.slots.commit_index().0.saturating_sub(heard.held.0);
         if slots > config.limits.window_slots_max {
             return Err(VoterRefusal::Behind { replica, slots });
+        }
+        let mut unheard = config
+            .voters
+            .iter()
+            .filter(|id| !heard.heard_from.contains(*id));
+        if let Some(member) = unheard.find(|id| self.election.is_heard_by(now, config, *id)) {
+            return Err(VoterRefusal::Unlinked { replica, member });
         }
         let connected = self.election.count_connected(now, config, config.voters) + 1;
         self.check_quorums(config.voters.len() + 1, connected)?;

@@ -354,3 +354,22 @@ fn who_accepts_a_slot_above_a_change_still_knows_of_the_change_after_a_restart()
     });
     assert_eq!(again.replica.config().voters, set(&[1, 2, 3]));
 }
+
+#[test]
+fn a_replica_is_added_only_if_it_hears_every_member_that_works() {
+    let (mut one, ballot) = with_a_fourth();
+    let Message::Heartbeat(mut of_four) = joining(1) else {
+        unreachable!("it is a heartbeat");
+    };
+    of_four.heard_from = set(&[1, 3, 4]);
+    let (of_four, replica, member) = (Message::Heartbeat(of_four), FOUR, TWO);
+    one.receive(4, of_four.clone());
+    assert_eq!(
+        ask(&one, VoterRequest::Add(FOUR)),
+        Err(VoterRefusal::Unlinked { replica, member })
+    );
+    one.now += one.config.timers.election_timeout_ns;
+    one.receive(3, heartbeat(ballot, HeartbeatRole::Follower, 1));
+    one.receive(4, of_four);
+    assert_eq!(ask(&one, VoterRequest::Add(FOUR)), Ok(add(4)));
+}
