@@ -59,7 +59,8 @@ impl Dialler {
 
     /// The addresses to try, in this order.
     pub fn set_addresses(&mut self, mut addresses: Vec<SocketAddr>) {
-        addresses.sort_by_key(|address| Some(*address) != self.reached);
+        addresses
+            .sort_by_key(|address| self.reached.is_none_or(|reached| !same(reached, *address)));
         self.addresses = addresses;
         self.at = 0;
     }

@@ -57,6 +57,8 @@ pub struct Endpoint {
     accepting: ServerConfig,
     dialling: ClientConfig,
     paths: Paths,
+    /// Whether the socket is one of IPv6, which may serve both families.
+    is_v6: bool,
     local: Local,
     limits: Limits,
     /// The peers that initiate their connections to this replica.
@@ -149,6 +151,7 @@ impl Endpoint {
             accepting: credentials.accepting,
             dialling: credentials.dialling,
             paths,
+            is_v6: config.listen.is_ipv6(),
             local,
             limits: config.limits.clone(),
             diallers: config.diallers(),

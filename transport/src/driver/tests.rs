@@ -359,3 +359,18 @@ fn a_path_that_was_narrow_once_is_not_remembered_so_for_ever() {
     assert_eq!(mtu_after_restart(8_952, 700), narrow);
     assert!(mtu_after_restart(8_952, 60) > 8_000);
 }
+
+#[test]
+fn a_socket_for_both_families_calls_the_address_from_which_the_answer_will_come() {
+    let mut world = World::new(2, 1);
+    world.start_with(0, |config| {
+        config.listen = "[::]:7000".parse().unwrap();
+        config.peers[0].1 = "10.0.0.2:7000".parse().unwrap();
+    });
+    world.endpoint(0).process();
+    let call = world
+        .endpoint(0)
+        .transmit(&mut Vec::new())
+        .expect("it dials");
+    assert_eq!(call.destination.to_string(), "[::ffff:10.0.0.2]:7000");
+}

@@ -300,6 +300,11 @@ impl Endpoint {
         address: SocketAddr,
         stage: Stage,
     ) -> Result<usize, ConnectError> {
+        // That is how the kernel names the sender of the answer, which QUIC takes only from the address that it has called.
+        let address = match address {
+            SocketAddr::V4(v4) if self.is_v6 => (v4.ip().to_ipv6_mapped(), v4.port()).into(),
+            address => address,
+        };
         let name = replica_name(self.local.cluster, peer);
         let discovery = self.discovery(address);
         let fragmentation = self.fragmentation(discovery);
