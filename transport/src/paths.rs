@@ -13,7 +13,7 @@ use crate::counter::Counter;
 use crate::path::{MTU_MIN, Route};
 
 /// The largest UDP payload of an Ethernet frame. If the first hop carries more than this, a later one may not.
-const ETHERNET_MTU: u16 = 1_472;
+pub const ETHERNET_MTU: u16 = 1_472;
 /// A search stops when it gets this close. With coarse steps it ends after a few packets.
 const STEP_MIN: u16 = 64;
 /// The number of sizes that a search tries at most: the distance is halved each time.
@@ -89,9 +89,9 @@ impl Discovery {
         Discovery::known(self.mtu_first)
     }
 
-    /// Whether the path is so narrow that larger packets in fragments pay.
-    pub fn is_narrow(self) -> bool {
-        (MTU_MIN + STEP_MIN..=ETHERNET_MTU).contains(&self.mtu_max)
+    /// Whether the path may turn out so narrow that larger packets in fragments pay.
+    pub fn may_be_narrow(self) -> bool {
+        self.mtu_first <= ETHERNET_MTU && self.mtu_max > MTU_MIN
     }
 
     /// Whether it finds out how much the path carries, instead of trying what is expected.

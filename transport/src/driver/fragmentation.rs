@@ -10,7 +10,7 @@ use quinn_proto::Transmit;
 use super::fragments::{cut, fragments_of};
 use super::redundancy::ROUND_TRIP_MIN;
 use crate::gso::packets_of;
-use crate::paths::Discovery;
+use crate::paths::{Discovery, ETHERNET_MTU};
 use crate::quic::Connection;
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -22,7 +22,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// A path that has carried fragments for so long is a good one again, and its next pause is the first.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
-/// Of one connection over a narrow path.
+/// Of one connection over a path that may be narrow.
 pub struct Fragmentation {
     from_bytes_per_s: u64,
     /// Whether there are fragments, as of the last look.
@@ -40,13 +40,13 @@ pub struct Fragmentation {
 }
 
 impl Fragmentation {
-    /// `None` if the path is wide, or if there is no rate from which to send fragments.
+    /// `None` if the path is known to be wide, or if there is no rate from which to send fragments.
     pub fn of(
         discovery: Discovery,
         from_bytes_per_s: Option<u64>,
         now: Instant,
     ) -> Option<Box<Fragmentation>> {
-        let from_bytes_per_s = from_bytes_per_s.filter(|_| discovery.is_narrow())?;
+        let from_bytes_per_s = from_bytes_per_s.filter(|_| discovery.may_be_narrow())?;
         Some(Box::new(Fragmentation {
             from_bytes_per_s,
             is_on: false,
@@ -110,7 +110,8 @@ impl Fragmentation {
         }
         let is_heavy = sent as f64 >= self.from_bytes_per_s as f64 * elapsed.as_secs_f64();
         let is_short = quic.round_trip_min().is_some_and(|it| it < ROUND_TRIP_MIN);
-        if is_heavy && is_short && lost == 0 && now >= self.paused_until {
+        let is_narrow = quic.mtu() <= ETHERNET_MTU;
+        if is_heavy && is_short && is_narrow && lost == 0 && now >= self.paused_until {
             quic.set_outgrowing(now, true);
             (self.is_on, self.began_at) = (quic.is_outgrowing(), now);
         }

@@ -156,3 +156,25 @@ fn a_replica_that_was_added_later_gets_large_packets_and_acknowledges_rarely() {
     );
     assert!(stream(&mut world, HEAVY, SECOND) > 0);
 }
+
+#[test]
+fn what_the_path_carries_decides_and_not_its_first_hop() {
+    for (first_hop, path, has_fragments) in [
+        (8_972, 1_472, true),
+        (8_972, 8_972, false),
+        (1_232, 1_232, true),
+    ] {
+        let mut world = World::new(2, 13);
+        world.path.mtu = path;
+        for at in 0..2 {
+            world.start_with(at, |config| config.mtu_max = first_hop);
+        }
+        world.run(30 * SECOND, false);
+        assert_eq!(
+            stream(&mut world, HEAVY, SECOND) > 0,
+            has_fragments,
+            "{first_hop}, {path}"
+        );
+        expect_nothing_is_missing(world);
+    }
+}
