@@ -13,6 +13,8 @@ use crate::address::Address;
 /// After this time, the connection attempt continues with the addresses known before, or fails. The lookup goes on,
 /// and a later attempt uses its result.
 const ANSWER_WAIT: Duration = Duration::from_secs(2);
+/// The same if there is an earlier result. The machine that has failed may have been the name server too.
+const RENEWAL_WAIT: Duration = Duration::from_millis(200);
 /// Results are reused for this long, since there are several connection attempts per second.
 const ANSWER_GOOD: Duration = Duration::from_secs(1);
 /// The maximum number of addresses tried for one name.
@@ -226,7 +228,7 @@ impl Lookup {
         if found.is_empty() {
             return Err(LookupError::Nothing { host });
         }
-        self.known = found;
+        (self.known, self.wait) = (found, RENEWAL_WAIT);
         self.answered = Some(Instant::now());
         Ok(())
     }
@@ -276,8 +278,9 @@ mod tests {
         })
     }
 
+    /// The next answer is waited for, however busy this machine is.
     fn let_time_pass(lookup: &mut Lookup) {
-        lookup.answered = None;
+        (lookup.answered, lookup.wait) = (None, Duration::from_secs(60));
     }
 
     #[tokio::test]
@@ -380,5 +383,12 @@ mod tests {
         };
         assert_eq!(found, [at("10.0.0.1:7001")]);
         assert_eq!(*asked.lock().expect("a cell"), 1);
+        // It hangs again. Nobody waits as long as the first time for what is probably known.
+        let_time_pass(&mut lookup);
+        release.send(()).expect("there is room");
+        lookup.addresses().await.expect("an answer");
+        lookup.answered = None;
+        lookup.asked = Some(Instant::now() - RENEWAL_WAIT);
+        assert_eq!(lookup.poll().and_then(Result::ok), Some(found));
     }
 }
