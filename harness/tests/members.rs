@@ -246,3 +246,23 @@ fn no_cluster_is_founded_by_a_replica_that_does_not_list_all_founders() {
     assert!(refused.complaint().contains("lacks the founding replica 3"));
     assert!(!directory.path().join("data-1").exists());
 }
+
+#[test]
+fn the_voters_cannot_be_changed_by_editing_the_peers() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 2);
+    drop(files.start(1, true));
+    let config = files.config(1).display().to_string();
+    let alone = std::fs::read_to_string(&config)
+        .expect("it was written")
+        .replace("\n2 = ", "\n# 2 = ");
+    std::fs::write(&config, &alone).expect("written");
+    for flag in ["--check-config", "--exit-with-parent"] {
+        let refused = run(&["replica", flag, "--config", &config]);
+        assert_eq!(refused.code, Some(2), "{}", refused.stderr);
+        assert!(refused.complaint().contains("write `founders = 2`"));
+    }
+    std::fs::write(&config, alone.replace("[peers]", "founders = 2\n[peers]")).expect("written");
+    let _replica = files.start(1, false);
+    assert_eq!(files.counter(1, metrics::VOTERS), Some(2));
+}

@@ -94,6 +94,7 @@ mod tests {
             incarnation: Incarnation(9),
             segment_bytes: 1 << 20,
             machine: MachineName::NONE,
+            founders: 0,
         };
         assert_eq!(read(&disk, &identity).unwrap(), None);
         write(&disk, &identity, Lsn(7)).unwrap();

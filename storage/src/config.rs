@@ -70,6 +70,8 @@ pub struct Config {
     pub replica: ReplicaId,
     /// The name of the state machine. The directory belongs to it.
     pub machine: MachineName,
+    /// How many replicas founded the cluster, or 0 if that is not to be recorded or checked. The log begins with them as its voters.
+    pub founders: u8,
     /// How groups are written.
     pub backend: BackendChoice,
     /// When a group counts as durable.
@@ -104,6 +106,7 @@ pub struct Options {
     pub cluster: ClusterId,
     pub replica: ReplicaId,
     pub machine: MachineName,
+    pub founders: u8,
     pub segment_bytes: u64,
     pub segments_ready: usize,
     pub segments_at_start: usize,
@@ -121,6 +124,7 @@ impl Config {
             cluster,
             replica,
             machine: MachineName::NONE,
+            founders: 0,
             backend: BackendChoice::Auto,
             durability: Durability::Sync,
             uring_on_fuse: false,
@@ -140,6 +144,7 @@ impl Config {
             cluster: self.cluster,
             replica: self.replica,
             machine: self.machine,
+            founders: self.founders,
             segment_bytes: self.segment_bytes,
             segments_ready: self.segments_ready,
             segments_at_start: self.segments_at_start,

@@ -67,6 +67,7 @@ fn found<D: Disk>(
         incarnation,
         segment_bytes: options.segment_bytes,
         machine: options.machine,
+        founders: options.founders,
     };
     let mut allocator = SegmentAllocator {
         disk: disk.clone(),
@@ -123,6 +124,14 @@ pub fn check_identity<D: Disk>(disk: &D, options: &Options) -> Result<Identity, 
             path,
             found: identity.machine,
             expected: options.machine,
+        });
+    }
+    let (found, expected) = (identity.founders, options.founders);
+    if found != expected && found != 0 && expected != 0 {
+        return Err(OpenError::WrongFounders {
+            path,
+            found,
+            expected,
         });
     }
     Ok(identity)

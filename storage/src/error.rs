@@ -75,6 +75,15 @@ pub enum OpenError {
         found: MachineName,
         expected: MachineName,
     },
+    #[error(
+        "{} was made for founders = {found}, and this replica is configured with founders = {expected}",
+        path.display()
+    )]
+    WrongFounders {
+        path: PathBuf,
+        found: u8,
+        expected: u8,
+    },
     #[error("{}, offset 0: the identity is damaged ({why})", path.display())]
     IdentityDamaged { path: PathBuf, why: String },
     /// Damage at the end of the WAL, where nothing after it shows what had been promised.

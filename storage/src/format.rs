@@ -11,7 +11,7 @@
 //!
 //! identity (64 bytes)
 //!   0  "SYNODID\0"   8 version u32   12 crc32c u32 (of bytes 16..64)   16 cluster u128
-//!  32  replica u8, zero u8 × 7       40 incarnation u64   48 segment bytes u64   56 state machine, 8 letters
+//!  32  replica u8, founders u8, zero × 6   40 incarnation u64   48 segment bytes u64   56 state machine, 8 letters
 //!
 //! segment
 //!   0     header, one page; only its first sector is used, so that it is written whole or not at all
@@ -74,6 +74,8 @@ pub struct Identity {
     pub segment_bytes: u64,
     /// The name of the state machine.
     pub machine: MachineName,
+    /// How many replicas founded the cluster. Earlier releases wrote 0, and ignore it.
+    pub founders: u8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +150,7 @@ impl Identity {
             self.cluster,
             self.replica,
         );
+        bytes[33] = self.founders;
         bytes[40..48].copy_from_slice(&self.incarnation.0.to_le_bytes());
         bytes[48..56].copy_from_slice(&self.segment_bytes.to_le_bytes());
         bytes[56..64].copy_from_slice(&self.machine.0);
@@ -166,6 +169,7 @@ impl Identity {
             incarnation: Incarnation(u64_at(bytes, 40)),
             segment_bytes: u64_at(bytes, 48),
             machine: MachineName(u64_at(bytes, 56).to_le_bytes()),
+            founders: bytes[33],
         })
     }
 }
@@ -293,6 +297,7 @@ mod tests {
             incarnation: Incarnation(9),
             segment_bytes: 1 << 20,
             machine: MachineName::new("kv"),
+            founders: 3,
         };
         let bytes = identity.encode();
         assert_eq!(Identity::decode(&bytes), Ok(identity));

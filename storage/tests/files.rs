@@ -302,6 +302,10 @@ fn a_foreign_directory_is_refused_and_left_as_it_is() {
     let mut other = config.clone();
     other.machine = MachineName::new("kv");
     assert!(matches!(refused(other), OpenError::WrongMachine { .. }));
+    let mut other = config.clone();
+    other.founders = 3;
+    synod_storage::examine(&other)
+        .expect("a directory of an earlier release does not say how many there were");
     assert!(matches!(
         init(&config),
         Err(OpenError::AlreadyInitialised { .. })

@@ -125,6 +125,7 @@ pub fn not_opened(config: &ReplicaConfig, error: &OpenError) -> anyhow::Error {
         (
             OpenError::WrongCluster { .. }
             | OpenError::WrongReplica { .. }
+            | OpenError::WrongFounders { .. }
             | OpenError::WrongMachine { .. },
             Some(path),
         ) => refused.context(path.display().to_string()),
@@ -155,6 +156,10 @@ fn remedy(error: &OpenError, flag: &str) -> String {
         OpenError::WrongMachine { .. } => {
             "; go back to the former state machine, or name another directory as `data`".to_owned()
         }
+        OpenError::WrongFounders { found, .. } => format!(
+            " (by default all of [peers]); write `founders = {found}` above [peers], and change the members only with \
+             `synod admin`; if {found} was a mistake, remove the directory and start the replica with --readmit"
+        ),
         OpenError::Io { .. }
         | OpenError::Locked { .. }
         | OpenError::Version { .. }

@@ -111,6 +111,7 @@ impl ReplicaConfig {
         problems.value_or(check_version(&file), ());
         let mut storage = storage::Config::new(file.data.clone(), cluster, own, file.seed);
         storage.machine = machine;
+        storage.founders = founders;
         let distance = engine.limits.snapshot_distance_bytes;
         problems.value_or(apply_storage(&file, distance, &mut storage), ());
         if !problems.0.is_empty() {

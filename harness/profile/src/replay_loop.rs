@@ -150,6 +150,7 @@ fn start(id: ReplicaId) -> anyhow::Result<Replica> {
         cluster: ClusterId(1),
         replica: id,
         machine: synod_engine::ids::MachineName::NONE,
+        founders: 0,
         segment_bytes: SEGMENT_BYTES,
         segments_ready: 1,
         segments_at_start: 0,

@@ -139,6 +139,7 @@ pub fn options(plan: &Plan, replica: ReplicaId, life: u64) -> Options {
         cluster: CLUSTER,
         replica,
         machine: synod_engine::ids::MachineName::NONE,
+        founders: 0,
         segment_bytes: plan.segment_bytes,
         segments_ready: plan.segments_ready,
         segments_at_start: 0,

@@ -14,6 +14,7 @@ fn options() -> Options {
         cluster: ClusterId(1),
         replica: ReplicaId(2),
         machine: synod_engine::ids::MachineName::NONE,
+        founders: 0,
         segment_bytes: 16 << 10,
         segments_ready: 2,
         segments_at_start: 0,

@@ -58,6 +58,7 @@ fn a_write_that_cannot_be_submitted_fails_the_wal_and_names_its_segment() {
         cluster: ClusterId(1),
         replica: ReplicaId(2),
         machine: synod_engine::ids::MachineName::NONE,
+        founders: 0,
         segment_bytes: 16 << 10,
         segments_ready: 1,
         segments_at_start: 0,

@@ -22,6 +22,7 @@ pub fn options(segment_bytes: u64) -> Options {
         cluster: ClusterId(0xc1),
         replica: ReplicaId(2),
         machine: synod_engine::ids::MachineName::NONE,
+        founders: 0,
         segment_bytes,
         segments_ready: 1,
         segments_at_start: 0,
