@@ -253,6 +253,7 @@ impl Replica {
             | HeartbeatRole::Elected
             | HeartbeatRole::Leaderless => {}
         }
+        self.check_only_founder(now, from, heartbeat.member_since);
         if self.slots.members().is_former(from, heartbeat.member_since) {
             // It finds out through what it fetches.
             self.counters.former_lives_ignored += 1;

@@ -2,10 +2,10 @@
 
 use crate::ids::{Ballot, Incarnation, ReplicaId, Slot, Time};
 use crate::message::{Known, Message, Record};
-use crate::output::Output;
+use crate::output::{LeaderEnd, Output};
 use crate::paxos::newcomer::Newcomer;
 
-use super::Replica;
+use super::{Replica, Role};
 
 impl Replica {
     /// Must be called at every start. A founding member that has never made a promise has no vote until its peers have
@@ -18,10 +18,34 @@ impl Replica {
         }
     }
 
-    /// The peer that knows that this replica, whose disk is empty, has taken part before. It will never have a vote
-    /// with this disk.
+    /// The peer that knows that this replica, whose disk is empty, has taken part before. It has no vote, and
+    /// must not be started with this disk again.
     pub fn recognised_by(&self) -> Option<ReplicaId> {
         self.newcomer.as_ref()?.recognised_by()
+    }
+
+    /// That the only founder has lost its disk shows when a peer says that it became a member in `member_since`.
+    /// The first addition was chosen by this replica alone, so its disk would know of that. It loses its vote then.
+    pub(super) fn check_only_founder(&mut self, now: Time, peer: ReplicaId, member_since: Slot) {
+        let is_alone =
+            self.voting_peers().is_empty() && self.slots.members().changed() == Slot::ZERO;
+        let is_exposed = is_alone
+            && member_since > Slot::ZERO
+            && self.may_promise()
+            && !self.is_changing_voters();
+        if is_exposed {
+            if !matches!(self.role, Role::Follower) {
+                self.step_down(now, LeaderEnd::Removed);
+            }
+            let (took_part, commit_index) = (true, member_since);
+            self.newcomer.insert(Newcomer::new(now)).on_answer(
+                peer,
+                Known {
+                    took_part,
+                    commit_index,
+                },
+            );
+        }
     }
 
     /// A peer with an empty disk asks whether it is known.

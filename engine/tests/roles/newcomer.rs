@@ -1,14 +1,15 @@
 //! The first start of a replica, and one that only looks like it because its disk was emptied.
 
-use synod_engine::entry::Readmission;
+use synod_engine::entry::{Entry, Readmission, VoterChange};
 use synod_engine::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot, Time};
-use synod_engine::message::{HeartbeatRole, Known, Message, Record, Value};
+use synod_engine::message::{Accept, HeartbeatRole, Known, Message, Record, Value};
 use synod_engine::metrics;
 use synod_engine::output::Output;
 use synod_engine::replica::Input;
 
 use super::ballot;
 use super::one::{ME, One, chosen, config, heartbeat, leading, prepare, set, value};
+use super::readmission::readmission;
 
 const LEADERS: Ballot = Ballot {
     round: 1,
@@ -255,4 +256,30 @@ fn a_replica_without_a_leader_turns_to_whoever_connects() {
     let (later, mut out) = (ReplicaId(7), Output::default());
     one.replica.step(Time(0), Input::LinkReady(later), &mut out);
     assert!(out.messages.iter().any(|sent| sent.to.contains(later)));
+}
+
+#[test]
+fn the_only_founder_gives_up_when_it_hears_a_member_that_it_has_never_added() {
+    let Message::Heartbeat(mut of_member) = heartbeat(Ballot::ZERO, HeartbeatRole::Leaderless, 0)
+    else {
+        unreachable!("it is a heartbeat");
+    };
+    of_member.member_since = Slot(1);
+    let addition = Record::Accepted(Accept {
+        ballot: ballot(1, 1),
+        slot: Slot(1),
+        commit_index: Slot::ZERO,
+        value: Entry::Change(VoterChange::Add(readmission(2, 77))).alone(),
+    });
+    // This one has crashed before it could record that the addition is chosen.
+    let mut restarted = One::restarted(config(1), Incarnation::FOUNDING, |replay, out| {
+        replay.record(addition, out);
+    });
+    restarted.receive(2, Message::Heartbeat(of_member.clone()));
+    assert_eq!(restarted.replica.recognised_by(), None);
+    let mut wiped = One::new(config(1));
+    wiped.at(1_000).tick();
+    wiped.receive(2, Message::Heartbeat(of_member));
+    assert_eq!(wiped.replica.recognised_by(), Some(ReplicaId(2)));
+    assert!(!wiped.replica.leads() && !wiped.replica.may_promise());
 }
