@@ -237,6 +237,9 @@ impl Diff {
     fn footnote(&self) -> String {
         let figures = || self.cells.iter().flat_map(|cell| &cell.figures);
         let tested = figures().filter(|figure| figure.p.is_some()).count();
+        if tested == 0 {
+            return "No figure could be tested: that takes several runs of the same load on each side.".to_owned();
+        }
         format!(
             "Certain: all {tested} figures together at 95 % (intervals at {:.2} % each, Welch's t on logarithms of runs), and \
              at least {:.0} %.\nChanges are of geometric means of runs.",

@@ -73,7 +73,10 @@ impl Profile {
         let Some(first) = replicas().next() else {
             return;
         };
-        text.push_str(&format!("\n\n{:<22}", "per slot, per 1,000"));
+        text.push_str(&format!(
+            "\n\nevents per slot, and per 1,000 commands\n{:<22}",
+            ""
+        ));
         for replica in replicas() {
             text.push_str(&format!("{:>12} {:>9}", replica.role, ""));
         }
