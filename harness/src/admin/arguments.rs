@@ -123,6 +123,7 @@ The replica has to run, with an id that no other one has:\n\
 \x20 synod certs --out certs --add replica:4\n\
 \x20 replica-4.toml: as the others, with replica = 4, founders = 3 and itself in [peers]\n\
 \x20 synod replica --config replica-4.toml --init\n\
+Its [peers] list every member. With an id that a founder had before, it takes --readmit instead of --init.\n\
 It fetches what the others have, and has no vote until this command adds it. The others learn of it by themselves, and tell the\n\
 clients. List it in client.toml as well, so that a client finds the cluster when none of the first replicas is left.";
 
