@@ -6,6 +6,7 @@ mod client;
 mod consensus;
 mod held;
 mod leases;
+mod lifetime;
 mod offers;
 mod orders;
 mod packets;
@@ -177,6 +178,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         savings::BUGS,
         waits::BUGS,
         packets::BUGS,
+        lifetime::BUGS,
         orders::BUGS,
         offers::BUGS,
         reads::BUGS,

@@ -133,4 +133,27 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(QUEUE, "self.bytes += «bytes»;", "0")],
     ),
+    Bug::tested(
+        "one client's answers come first",
+        "a run is answered in frames of megabytes while the other clients wait",
+        (
+            "synod-engine",
+            "clients_take_turns_and_each_gets_its_answers_in_order",
+        ),
+        &[edit(
+            QUEUE,
+            "if «buffer.len() >= FRAME_BYTES_FULL» {",
+            "false",
+        )],
+    ),
+    Bug::seen(
+        "postponed queries are forgotten",
+        "a client whose backlog has ended gets no further turn",
+        LIVENESS,
+        &[edit(
+            "engine/src/queries/ready.rs",
+            "«self.postponed.push(client);»",
+            "",
+        )],
+    ),
 ];
