@@ -114,6 +114,10 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
     ),
     // The flag that was given is the one that is named.
     (
+        &["run", "--greedy", "9000", "--payload", "8192"],
+        &["--greedy 9000", "at most 8188"],
+    ),
+    (
         &["run", "--kill-leader-after", "10"],
         &["--kill-leader-after 10: ", "--seconds"],
     ),

@@ -152,9 +152,16 @@ impl Experiment {
                 self.written_in.name("--greedy", "greedy")
             )));
         }
-        let each = u64::from(outstanding.div_ceil(clients).max(greedy.unwrap_or(0)));
-        let bytes = (u64::from(self.payload_bytes) + LENGTH_BYTES as u64) * each;
-        if each > SESSION_OUTSTANDING_MAX || bytes > OUTSTANDING_BYTES_MAX as u64 {
+        let bytes = u64::from(self.payload_bytes) + LENGTH_BYTES as u64;
+        let each_max = SESSION_OUTSTANDING_MAX.min(OUTSTANDING_BYTES_MAX as u64 / bytes);
+        if let Some(greedy) = greedy.filter(|greedy| u64::from(*greedy) > each_max) {
+            return Err(usage(format!(
+                "{} {greedy}: a client may have at most {each_max} commands of {} bytes in flight",
+                self.written_in.name("--greedy", "greedy ="),
+                self.payload_bytes
+            )));
+        }
+        if u64::from(outstanding.div_ceil(clients)) > each_max {
             return Err(usage(format!(
                 "{} {outstanding}: too many commands of {} bytes for {}, each of which may have {} commands and {} bytes in \
                  flight; lower it, or raise {}",
