@@ -11,11 +11,9 @@ impl Replica {
     pub(super) fn on_link_ready(&mut self, now: Time, peer: ReplicaId, out: &mut Output) {
         // All members that this replica knows may have been replaced while it was away.
         self.config.peers.insert(peer);
-        if self.audience(now).contains(peer) {
-            // A leader learns from this where to continue, and everybody else who leads.
-            let heartbeat = self.heartbeat(now, self.heartbeat_role(now));
-            out.send(peer, Message::Heartbeat(heartbeat));
-        }
+        // A leader learns from this where to continue, and everybody else who leads. One that is no member may not know that yet.
+        let heartbeat = self.heartbeat(now, self.heartbeat_role(now));
+        out.send(peer, Message::Heartbeat(heartbeat));
         match &mut self.role {
             Role::Leader(leader) => leader.pause_stream(peer),
             Role::Candidate(candidate) => {

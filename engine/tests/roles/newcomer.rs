@@ -255,7 +255,20 @@ fn a_replica_without_a_leader_turns_to_whoever_connects() {
     let mut one = One::new(config(3));
     let (later, mut out) = (ReplicaId(7), Output::default());
     one.replica.step(Time(0), Input::LinkReady(later), &mut out);
+    out.clear();
+    let later_on = Time(one.config.timers.heartbeat_ns);
+    one.replica.step(later_on, Input::Deadline, &mut out);
+    one.replica.flush(later_on, &mut out);
     assert!(out.messages.iter().any(|sent| sent.to.contains(later)));
+}
+
+#[test]
+fn a_leader_makes_itself_known_to_whoever_connects() {
+    let (mut one, _) = One::established(config(3));
+    let (removed, mut out) = (ReplicaId(7), Output::default());
+    one.replica
+        .step(Time(one.now), Input::LinkReady(removed), &mut out);
+    assert!(out.messages.iter().any(|sent| sent.to.contains(removed)));
 }
 
 #[test]
