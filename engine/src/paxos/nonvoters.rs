@@ -54,6 +54,15 @@ impl NonVoters {
         (is_fresh && !config.voters.contains(replica)).then_some(heard)
     }
 
+    /// Whether a voter was still heard without its vote a moment ago. Its heartbeats count only once it has learned that it has one.
+    pub fn has_new_voter(&self, now: Time, config: &Config) -> bool {
+        let mut heard = config
+            .voters
+            .iter()
+            .filter_map(|voter| self.heard[usize::from(voter.0)]);
+        heard.any(|heard| now.since(heard.at) < config.timers.election_timeout_ns)
+    }
+
     /// Those that are still heard.
     pub fn heard(&self, now: Time, config: &Config) -> ReplicaSet {
         ReplicaSet::first(REPLICAS_MAX)

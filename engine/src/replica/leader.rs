@@ -369,7 +369,9 @@ impl Replica {
             self.counters.disk_stalls += 1;
             self.step_down(now, LeaderEnd::DiskStalled);
             self.election.defer_campaign(now, &self.config);
-        } else if !self.election.quorum_connected(now, &self.config) {
+        } else if !self.election.quorum_connected(now, &self.config)
+            && !self.nonvoters.has_new_voter(now, &self.config)
+        {
             self.step_down(now, LeaderEnd::Disconnected);
         } else if !established && waiting_ns >= patience_ns {
             // Nobody acknowledges. Perhaps they have promised a higher ballot and the Reject was lost.

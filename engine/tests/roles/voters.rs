@@ -373,3 +373,16 @@ fn a_replica_is_added_only_if_it_hears_every_member_that_works() {
     one.receive(4, of_four);
     assert_eq!(ask(&one, VoterRequest::Add(FOUR)), Ok(add(4)));
 }
+
+#[test]
+fn a_leader_gives_the_replica_that_it_has_added_time_to_learn_of_its_vote() {
+    let mut one = One::new(config(1));
+    one.at(1_000).tick();
+    one.receive(2, joining(1));
+    change(&mut one, VoterRequest::Add(TWO));
+    assert_eq!(one.replica.config().voters, set(&[1, 2]));
+    for (ms, leads) in [(1_100, true), (1_300, false)] {
+        one.at(ms).tick();
+        assert_eq!(one.replica.leads(), leads, "{ms}");
+    }
+}

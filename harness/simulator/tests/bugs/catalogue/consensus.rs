@@ -369,7 +369,7 @@ pub const BUGS: &[Bug] = &[
         LIVENESS,
         &[edit(
             LEADING,
-            "else if «!self.election.quorum_connected(now, &self.config)» {",
+            "else if «!self.election.quorum_connected(now, &self.config)» &&",
             "false",
         )],
     ),
