@@ -253,7 +253,7 @@ impl Change<'_> {
             let may_change = output.status.code() == Some(UNANSWERED) && Instant::now() < until;
             anyhow::ensure!(may_change && !self.arguments.dry_run, "replica {id}: {why}");
             if why != told {
-                note!("waiting: {why}");
+                note!("waiting: {}", why.trim_start_matches("waiting: "));
                 told = why;
             }
         }

@@ -402,7 +402,7 @@ impl<N: Network, M: StateMachine> Member<N, M> {
             return Err(usage(format!(
                 "the cluster has readmitted replica {} with another disk since this one was last used; remove this data \
                  directory and start the replica with --readmit",
-                replica.config().replica
+                replica.config().replica.0
             )));
         }
         if replica.is_removed() {
