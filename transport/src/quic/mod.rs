@@ -18,6 +18,7 @@ mod packet_size;
 mod parameters;
 mod recovery;
 mod recv_stream;
+mod reordering;
 mod round_trip;
 mod routes;
 mod send_stream;

@@ -6,13 +6,16 @@ use synod_engine::queue::Queue;
 use super::frames::Ack;
 use super::pacer::Pacer;
 use super::packet_size::PacketSize;
+use super::reordering::Reordering;
 use super::round_trip::RoundTrip;
 use super::sent::{Contents, Sent};
 use crate::congestion::Congestion;
 use crate::path::MTU_MIN;
 
-/// A packet is lost when one has arrived that was sent so many later.
+/// A packet is lost when one has arrived that was sent so many later, unless the path is known to reorder.
 const REORDERED_PACKETS: u64 = 3;
+/// Then it is waited for, but no longer than so many timeouts.
+const REORDERED_TIMEOUTS: u64 = 2;
 /// If everything was lost for so many timeouts, congestion control begins again.
 const PERSISTENT_TIMEOUTS: u64 = 3;
 /// The packets that ask for an acknowledgement after a timeout, whatever the window says.
@@ -38,6 +41,8 @@ pub struct Recovery {
     last_sent_at: Time,
     /// When the oldest packet is lost, if a later one has arrived.
     loss_at: Option<Time>,
+    /// Only after the first loss.
+    reordering: Option<Box<Reordering>>,
     /// The timeouts since the last acknowledgement, and the probes that are owed for them.
     timeouts: u32,
     probes: u8,
@@ -96,6 +101,7 @@ impl Recovery {
             acked_end: 0,
             last_sent_at: Time(0),
             loss_at: None,
+            reordering: None,
             timeouts: 0,
             probes: 0,
             ack_delay_ns,
@@ -195,8 +201,11 @@ impl Recovery {
         mut settle: impl FnMut(&Contents, Fate),
     ) {
         let is_newest = ack.newest.end > self.acked_end;
-        self.acked_end = self.acked_end.max(ack.newest.end);
+        if let Some(reordering) = &mut self.reordering {
+            reordering.review(now, ack, REORDERED_TIMEOUTS * self.round_trip.timeout());
+        }
         let acked = self.mark(now, ack, &mut settle);
+        self.acked_end = self.acked_end.max(ack.newest.end);
         if acked.packets > 0 {
             self.timeouts = 0;
             self.size.arrived(acked.bytes_max);
@@ -234,6 +243,11 @@ impl Recovery {
                 acked.bytes_max = acked.bytes_max.max(packet.bytes);
                 if packet.number + 1 == ack.newest.end {
                     acked.newest_at = Some(packet.at);
+                }
+                if packet.number < self.acked_end
+                    && let Some(reordering) = &mut self.reordering
+                {
+                    reordering.overtaken(now.since(packet.at));
                 }
                 settle(&packet.contents, Fate::Acked);
                 if packet.is_size_probe {
@@ -289,8 +303,8 @@ impl Recovery {
                 self.sent.pop_front();
                 continue;
             }
-            let loss_at = first.at.plus(self.round_trip.loss_delay());
-            if now < loss_at && first.number + REORDERED_PACKETS >= self.acked_end {
+            let loss_at = self.loss_time(first);
+            if now < loss_at {
                 self.loss_at = Some(loss_at);
                 break;
             }
@@ -301,6 +315,7 @@ impl Recovery {
                 continue;
             }
             self.losses.packets += 1;
+            (self.reordering.get_or_insert_default()).watch(packet.number, packet.at);
             (lost_bytes, lost_at) = (lost_bytes + u64::from(packet.bytes), packet.at);
             gap_ns = gap_ns.max(packet.at.since(*gap_began.get_or_insert(packet.at)));
             if packet.bytes > arrived_bytes.max(MTU_MIN) {
@@ -317,6 +332,18 @@ impl Recovery {
             let is_persistent = is_long && self.round_trip.is_measured();
             (self.congestion).congested(now, lost_at, is_persistent, lost_bytes);
         }
+    }
+
+    /// From when on a packet is lost that a later one has overtaken.
+    fn loss_time(&self, packet: &Sent) -> Time {
+        let usual_ns = self.round_trip.loss_delay();
+        let longest_ns = REORDERED_TIMEOUTS * self.round_trip.timeout();
+        let wait_ns = match self.reordering.as_ref().and_then(|it| it.wait_ns()) {
+            Some(wait_ns) => wait_ns.min(longest_ns).max(usual_ns),
+            None if packet.number + REORDERED_PACKETS < self.acked_end => 0,
+            None => usual_ns,
+        };
+        packet.at.plus(wait_ns)
     }
 
     /// After this time an acknowledgement is overdue.

@@ -1,7 +1,9 @@
 //! Connections over a simulated path. Quinn is at the other end of most, since two ends of our own could agree on a mistake.
 
+mod bottleneck;
 mod hostile;
 mod pair;
+mod windows;
 
 use std::time::Duration;
 

@@ -1,0 +1,63 @@
+//! How long to wait for a packet that later ones have overtaken.
+//!
+//! Bonded links and paths of equal cost may deliver packets out of order. A sender that takes those for lost sends them twice and closes
+//! its window. So once a path has reordered, only time shows a loss, and that time covers the slowest packet (as in RACK, RFC 8985).
+
+use std::collections::VecDeque;
+
+use synod_engine::ids::Time;
+
+use super::frames::Ack;
+
+/// So many packets that were taken for lost are watched at a time. A sample is enough.
+const WATCHED_MAX: usize = 16;
+/// A late packet is remembered for once to twice this time. Waiting delays the repair of real losses.
+const MEMORY_NS: u64 = 10_000_000_000;
+
+/// Of a connection that has taken a packet for lost.
+#[derive(Default)]
+pub struct Reordering {
+    /// The numbers of packets that were taken for lost, and when they were sent.
+    watched: VecDeque<(u64, Time)>,
+    /// The longest round trip of an overtaken packet, in the current period and in the one before.
+    longest_ns: [Option<u64>; 2],
+    period_began: Time,
+}
+
+impl Reordering {
+    /// How long after its departure an overtaken packet may still be acknowledged. `None` if the path keeps the order.
+    pub fn wait_ns(&self) -> Option<u64> {
+        let longest_ns = self.longest_ns[0].max(self.longest_ns[1])?;
+        Some(longest_ns + longest_ns / 8)
+    }
+
+    /// A packet was acknowledged after a later one, so long after its departure.
+    pub fn overtaken(&mut self, round_trip_ns: u64) {
+        self.longest_ns[0] = self.longest_ns[0].max(Some(round_trip_ns));
+    }
+
+    /// A packet is taken for lost.
+    pub fn watch(&mut self, number: u64, sent_at: Time) {
+        if self.watched.len() < WATCHED_MAX {
+            self.watched.push_back((number, sent_at));
+        }
+    }
+
+    /// Looks for packets that have arrived after all. Those that take longer than `wait_max_ns` are as good as lost.
+    pub fn review(&mut self, now: Time, ack: &Ack<'_>, wait_max_ns: u64) {
+        if now.since(self.period_began) > MEMORY_NS {
+            (self.longest_ns, self.period_began) = ([None, self.longest_ns[0]], now);
+        }
+        let is_too_late = |(_, sent_at): &(u64, Time)| now.since(*sent_at) > wait_max_ns;
+        while self.watched.front().is_some_and(is_too_late) {
+            self.watched.pop_front();
+        }
+        self.watched.retain(|(number, sent_at)| {
+            let mut ranges = ack.ranges().take_while(|range| range.end > *number);
+            let has_arrived = ranges.any(|range| range.start <= *number);
+            let round_trip_ns = has_arrived.then(|| now.since(*sent_at));
+            self.longest_ns[0] = self.longest_ns[0].max(round_trip_ns);
+            !has_arrived
+        });
+    }
+}

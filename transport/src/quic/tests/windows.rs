@@ -1,0 +1,42 @@
+//! How well senders use a link, and how much they lose there.
+
+use super::bottleneck::{Bottleneck, LINK, Link, MS, Outcome};
+
+/// Five seconds, after two in which the senders have got to know the link.
+fn settled(link: Link, senders: usize) -> Outcome {
+    let mut bottleneck = Bottleneck::new(link, senders);
+    bottleneck.saturate(2_000);
+    bottleneck.saturate(5_000)
+}
+
+#[test]
+fn senders_share_a_link_and_leave_room_in_its_queue() {
+    let outcome = settled(LINK, 4);
+    assert!(
+        outcome.used > 0.98 && outcome.used_least > 0.15,
+        "{outcome:?}"
+    );
+    assert!(
+        outcome.lost == 0.0 && outcome.queue_max_ms < 80,
+        "{outcome:?}"
+    );
+}
+
+#[test]
+fn packets_that_are_overtaken_are_not_taken_for_lost() {
+    for (detour_percent, detour_ms, lost_percent) in [(5, 5, 0), (50, 1, 0), (99, 5, 0), (10, 2, 1)]
+    {
+        let link = Link {
+            detour_percent,
+            detour_ns: detour_ms * MS,
+            lost_percent,
+            ..LINK
+        };
+        let outcome = settled(link, 1);
+        let mistaken = outcome.lost - lost_percent as f64 / 100.0;
+        assert!(
+            outcome.used > 0.9 && mistaken.abs() < 0.002,
+            "{detour_percent} %: {outcome:?}"
+        );
+    }
+}
