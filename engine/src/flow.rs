@@ -3,9 +3,17 @@
 //! The limit is the highest rate of the last 10 to 20 s, for as long as the shortest latency and a little more. On a path
 //! that is always full, every latency contains some waiting, and the limit would grow with what it allows. So if even
 //! the shortest latency of such a path has grown, it is drained, like those of BBR (draft-ietf-ccwg-bbr, ProbeRTT).
+//!
+//! A burst is over before a rate has been measured, and then that rate is the one of the load. So the limit is also at least what
+//! single round trips have shown (`Headroom`).
+
+mod headroom;
+
+use std::ops::RangeInclusive;
 
 use crate::config::Config;
 use crate::ids::Time;
+use headroom::Headroom;
 
 /// Slots that may be in flight however short the path is: one is written to disk while the next one travels.
 const IN_FLIGHT_MIN: u64 = 2;
@@ -26,6 +34,7 @@ const MEMORY_NS: u64 = 10_000_000_000;
 #[derive(Clone, Debug)]
 pub struct Flow {
     latency: ShortestLatency,
+    headroom: Headroom,
     /// Bytes per second: the highest rate of the current period and of the previous one.
     rates: [Option<u64>; 2],
     period_began: Time,
@@ -44,6 +53,7 @@ impl Default for Flow {
     fn default() -> Flow {
         Flow {
             latency: ShortestLatency::default(),
+            headroom: Headroom::default(),
             rates: [None; 2],
             period_began: Time(0),
             bytes: 0,
@@ -58,6 +68,17 @@ impl Default for Flow {
 impl Flow {
     /// `bytes` have been acknowledged after `latency_ns`.
     pub fn delivered(&mut self, now: Time, bytes: usize, latency_ns: u64) {
+        self.delivered_together(now, bytes, latency_ns..=latency_ns);
+    }
+
+    /// The same for bytes that were sent at different times.
+    pub fn delivered_together(
+        &mut self,
+        now: Time,
+        bytes: usize,
+        latencies_ns: RangeInclusive<u64>,
+    ) {
+        let (latency_ns, longest_ns) = latencies_ns.into_inner();
         if self
             .draining_since
             .is_some_and(|since| now.since(since) >= latency_ns)
@@ -70,6 +91,10 @@ impl Flow {
             let had_room = std::mem::take(&mut self.had_room);
             // Draining a long path takes long, and is in vain if nothing waits there.
             self.draining_since = (rose && !had_room).then_some(now);
+        }
+        // Until the path is empty, the horizon contains its queue.
+        if !self.is_draining() {
+            (self.headroom).delivered(now, bytes as u64, longest_ns, self.horizon_ns());
         }
         self.bytes += bytes as u64;
         let elapsed_ns = now.since(self.measured_at);
@@ -117,24 +142,37 @@ impl Flow {
 
     /// How many bytes of values may be under way, at most `bytes_max`.
     pub fn window_bytes(&self, bytes_max: usize) -> usize {
-        let needed = self.needed_bytes().unwrap_or_default();
-        // What has been delivered so far is the least that the current measurement will find. So the window of a new leader, or
-        // of a load that has jumped, grows with each round trip and does not have to wait for its end.
-        let proven = usize::try_from(self.bytes / (MEASURE_NS / SPARE_NS)).unwrap_or(usize::MAX);
-        needed.max(proven).max(BYTES_MIN).min(bytes_max)
+        self.needed_bytes().max(BYTES_MIN).min(bytes_max)
     }
 
-    /// With how many bytes under way the path is busy, if its rate is known.
-    pub fn needed_bytes(&self) -> Option<usize> {
-        let latency_ns = self.latency.shortest_ns();
-        self.bytes_within(latency_ns + latency_ns.max(SPARE_NS))
+    /// With how many bytes under way the path is busy, as far as that is known.
+    pub fn needed_bytes(&self) -> usize {
+        let shown = usize::try_from(self.headroom.bytes()).unwrap_or(usize::MAX);
+        self.bytes_within(self.horizon_ns()).unwrap_or(shown)
     }
 
-    /// How many bytes the path delivers within this time, if that is known.
+    /// Whether the limit was ever reached for long enough to measure a rate.
+    pub fn has_rate(&self) -> bool {
+        self.rates != [None; 2]
+    }
+
+    /// How many bytes the path delivers within this time, if its rate is known.
     pub fn bytes_within(&self, time_ns: u64) -> Option<usize> {
         let rate = self.rates[0].max(self.rates[1])?;
-        let bytes = u128::from(rate) * u128::from(time_ns) / 1_000_000_000;
-        Some(usize::try_from(bytes).unwrap_or(usize::MAX))
+        let measured = rate as f64 / 1e9;
+        let shown = self.headroom.bytes() as f64 / self.horizon_ns() as f64;
+        Some((measured.max(shown) * time_ns as f64) as usize)
+    }
+
+    /// The shortest latency of the last 10 to 20 s.
+    pub fn shortest_latency_ns(&self) -> u64 {
+        self.latency.shortest_ns()
+    }
+
+    /// The latency of a path that holds as much as it should.
+    fn horizon_ns(&self) -> u64 {
+        let latency_ns = self.latency.shortest_ns();
+        latency_ns + latency_ns.max(SPARE_NS)
     }
 
     /// How many slots may be under way if the next one has `bytes`: one for each interval between slots within the shortest
@@ -237,12 +275,28 @@ mod tests {
     #[test]
     fn a_wide_path_is_used_before_its_rate_is_known() {
         let mut flow = Flow::default();
-        for ms in 0..20 {
+        for ms in 0..3 {
             flow.note_full(Time(ms * MS));
             flow.delivered(Time((ms + 1) * MS), flow.window_bytes(4 * MIB), MS);
         }
-        assert_eq!(flow.needed_bytes(), None);
+        assert!(!flow.has_rate());
         assert_eq!(flow.window_bytes(4 * MIB), 4 * MIB);
+    }
+
+    #[test]
+    fn the_pauses_between_bursts_are_not_held_against_the_path() {
+        let mut flow = Flow::default();
+        let round_trips = (0..30).map(|second| {
+            let (mut left, mut ms) = (MIB, 1_000 * second);
+            while left > 0 {
+                let bytes = flow.window_bytes(4 * MIB).min(left);
+                flow.note_full(Time(ms * MS));
+                (left, ms) = (left - bytes, ms + 1);
+                flow.delivered(Time(ms * MS), bytes, MS);
+            }
+            ms % 1_000
+        });
+        assert_eq!(round_trips.skip(1).max(), Some(1));
     }
 
     #[test]

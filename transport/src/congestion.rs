@@ -32,7 +32,7 @@ const PACKETS_MIN: u64 = 10;
 /// Where those would have more bytes than this, two are enough. A path that becomes slow keeps its large packets, and ten of them would
 /// fill its queue.
 const FLOOR_BYTES_MAX: u64 = 90_000;
-/// A connection begins with this many packets and up to twice as many after each round trip, until its path is known.
+/// A connection may have at least this many packets in flight until the rate of its path is known.
 const PACKETS_FIRST: u64 = 44;
 
 /// Of one connection.
@@ -119,9 +119,10 @@ impl Congestion {
 #[derive(Clone)]
 struct Path {
     flow: Flow,
-    /// What the current batch of acknowledgements covers, and when the newest packet of it was sent.
+    /// What the current batch of acknowledgements covers, and when its oldest and its newest packet were sent.
     acked_bytes: u64,
-    acked_sent: Time,
+    oldest_sent: Time,
+    newest_sent: Time,
     /// So many bytes may be in flight.
     window: u64,
 }
@@ -131,14 +132,19 @@ impl Path {
         Path {
             flow: Flow::default(),
             acked_bytes: 0,
-            acked_sent: Time(0),
+            oldest_sent: Time(0),
+            newest_sent: Time(0),
             window: PACKETS_FIRST * mtu,
         }
     }
 
     fn acked(&mut self, sent: Time, bytes: u64) {
+        if self.acked_bytes == 0 {
+            self.oldest_sent = sent;
+        }
         self.acked_bytes += bytes;
-        self.acked_sent = self.acked_sent.max(sent);
+        self.oldest_sent = self.oldest_sent.min(sent);
+        self.newest_sent = self.newest_sent.max(sent);
     }
 
     /// All acknowledgements of a batch have been reported. `in_flight` bytes remain, and at most `allowed` could have been.
@@ -147,18 +153,18 @@ impl Path {
         if bytes == 0 {
             return;
         }
-        self.flow
-            .delivered(now, bytes as usize, now.since(self.acked_sent));
+        let latencies_ns = now.since(self.newest_sent)..=now.since(self.oldest_sent);
+        (self.flow).delivered_together(now, bytes as usize, latencies_ns);
         let is_full = in_flight + bytes + 2 * mtu >= allowed;
         if is_full {
             self.flow.note_full(now);
         }
         let bytes_min = (PACKETS_MIN * mtu).min(FLOOR_BYTES_MAX).max(2 * mtu);
-        self.window = match self.flow.needed_bytes() {
+        let needed = self.flow.needed_bytes() as u64;
+        self.window = match self.flow.has_rate() {
             _ if self.flow.is_draining() => bytes_min,
-            Some(bytes) => bytes_min.max(bytes as u64),
-            None if is_full => self.window + bytes,
-            None => self.window,
+            true => needed.max(bytes_min),
+            false => needed.max(self.window),
         };
     }
 }

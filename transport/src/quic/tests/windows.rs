@@ -40,3 +40,20 @@ fn packets_that_are_overtaken_are_not_taken_for_lost() {
         );
     }
 }
+
+#[test]
+fn a_burst_after_a_pause_leaves_within_a_round_trip() {
+    for round_trip_ms in [2, 20] {
+        let link = Link {
+            mbit_per_s: 10_000,
+            round_trip_ns: round_trip_ms * MS,
+            ..LINK
+        };
+        let mut bottleneck = Bottleneck::new(link, 1);
+        let round_trips = [170; 6].map(|packets| bottleneck.burst(packets));
+        assert!(
+            round_trips[1..].iter().all(|it| *it < 0.5),
+            "{round_trips:?}"
+        );
+    }
+}
