@@ -34,6 +34,8 @@ const PACKETS_MIN: u64 = 10;
 const FLOOR_BYTES_MAX: u64 = 90_000;
 /// A connection may have at least this many packets in flight until the rate of its path is known.
 const PACKETS_FIRST: u64 = 44;
+/// A queue that has overflowed is remembered for so long.
+const CONGESTED_NS: u64 = 60_000_000_000;
 
 /// Of one connection.
 #[derive(Clone)]
@@ -108,6 +110,13 @@ impl Congestion {
         if std::mem::replace(&mut self.losses.mtu, mtu) != mtu {
             self.path.window = self.path.window.max(PACKETS_FIRST * mtu);
         }
+    }
+
+    /// Whether a queue on the path has overflowed lately.
+    #[inline]
+    pub fn is_congested(&self, now: Time) -> bool {
+        self.reduced_at
+            .is_some_and(|at| now.since(at) < CONGESTED_NS)
     }
 
     fn is_answered(&self, sent: Time) -> bool {

@@ -2,10 +2,6 @@
 
 use synod_engine::ids::Time;
 
-/// A burst is what the path carries in this time, since a sleep can't be much shorter. These are its limits in packets.
-/// After a pause, what is left of the last burst may leave as well.
-const BURST_NS: f64 = 2_000_000.0;
-const BURST_PACKETS_MIN: u64 = 10;
 const BURST_PACKETS_MAX: u64 = 256;
 /// The window leaves a little sooner than a round trip ends, so that the pacer never limits what the window allows.
 const HASTE: f64 = 1.25;
@@ -15,6 +11,15 @@ pub struct Pacer {
     /// Bytes that may leave at once. They are only filled up when they run out, so a light connection rarely computes anything.
     credit: u64,
     filled_at: Option<Time>,
+    /// A packet is being held back.
+    is_waiting: bool,
+}
+
+/// How much leaves at once: what the path carries in some time. After a pause, what is left of the last burst may leave as well.
+#[derive(Clone, Copy)]
+pub struct Burst {
+    time_ns: f64,
+    packets_min: u64,
 }
 
 impl Pacer {
@@ -24,21 +29,26 @@ impl Pacer {
         &mut self,
         now: Time,
         bytes: u64,
-        window: u64,
-        round_trip_ns: u64,
+        (window, round_trip_ns): (u64, u64),
+        burst: Burst,
     ) -> Option<Time> {
         if self.credit >= bytes {
             return None;
         }
         let bytes_per_ns = HASTE * window as f64 / round_trip_ns.max(1) as f64;
-        let burst = (bytes_per_ns * BURST_NS) as u64;
-        let burst = burst.clamp(BURST_PACKETS_MIN * bytes, BURST_PACKETS_MAX * bytes);
+        let burst = burst.bytes(bytes_per_ns, bytes);
         let earned = match self.filled_at {
             Some(at) => (now.since(at) as f64 * bytes_per_ns) as u64,
             None => burst,
         };
-        let credit = self.credit.saturating_add(earned).min(burst);
-        if credit < bytes {
+        // A client's timer is coarse, so it has to make up for what it has overslept.
+        let credit_max = match self.is_waiting {
+            true => Burst::LONG.bytes(bytes_per_ns, bytes),
+            false => burst,
+        };
+        let credit = self.credit.saturating_add(earned).min(credit_max);
+        self.is_waiting = credit < bytes;
+        if self.is_waiting {
             return Some(now.plus(((burst - credit) as f64 / bytes_per_ns) as u64 + 1));
         }
         (self.credit, self.filled_at) = (credit, Some(now));
@@ -50,22 +60,49 @@ impl Pacer {
     }
 }
 
+impl Burst {
+    /// Few sleeps and long trains.
+    pub const LONG: Burst = Burst {
+        time_ns: 2_000_000.0,
+        packets_min: 10,
+    };
+    /// For a path whose queue may not hold that much.
+    pub const SHORT: Burst = Burst {
+        time_ns: 500_000.0,
+        packets_min: 4,
+    };
+
+    fn bytes(self, bytes_per_ns: f64, packet_bytes: u64) -> u64 {
+        let bytes = (bytes_per_ns * self.time_ns) as u64;
+        bytes.clamp(
+            self.packets_min * packet_bytes,
+            BURST_PACKETS_MAX * packet_bytes,
+        )
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_window_leaves_in_short_bursts_within_a_round_trip() {
-        let (mut pacer, mut now, mut bursts) = (Pacer::default(), Time(0), vec![0]);
-        for _ in 0..1_000 {
-            while let Some(later) = pacer.delay(now, 1_000, 1_000_000, 100_000_000) {
-                now = later;
-                bursts.push(0);
+        for (burst, overslept_ns, packets) in [
+            (Burst::LONG, 0, 25),
+            (Burst::SHORT, 0, 6),
+            (Burst::SHORT, 1_000_000, 18),
+        ] {
+            let (mut pacer, mut now, mut bursts) = (Pacer::default(), Time(0), vec![0]);
+            for _ in 0..1_000 {
+                while let Some(later) = pacer.delay(now, 1_000, (1_000_000, 100_000_000), burst) {
+                    now = later.plus(overslept_ns);
+                    bursts.push(0);
+                }
+                pacer.spend(1_000);
+                *bursts.last_mut().unwrap() += 1;
             }
-            pacer.spend(1_000);
-            *bursts.last_mut().unwrap() += 1;
+            assert_eq!(bursts.iter().max(), Some(&packets));
+            assert!((75_000_000..85_000_000).contains(&now.0), "{}", now.0);
         }
-        assert_eq!(bursts.iter().max(), Some(&25));
-        assert!((75_000_000..85_000_000).contains(&now.0), "{}", now.0);
     }
 }

@@ -4,7 +4,7 @@ use synod_engine::ids::Time;
 use synod_engine::queue::Queue;
 
 use super::frames::Ack;
-use super::pacer::Pacer;
+use super::pacer::{Burst, Pacer};
 use super::packet_size::PacketSize;
 use super::reordering::Reordering;
 use super::round_trip::RoundTrip;
@@ -16,6 +16,8 @@ use crate::path::MTU_MIN;
 const REORDERED_PACKETS: u64 = 3;
 /// Then it is waited for, but no longer than so many timeouts.
 const REORDERED_TIMEOUTS: u64 = 2;
+/// The acknowledgements for each window on a congested path. Each lets as much leave as it covers, which a short queue has to hold.
+const CONGESTED_ACKS: u64 = 8;
 /// If everything was lost for so many timeouts, congestion control begins again.
 const PERSISTENT_TIMEOUTS: u64 = 3;
 /// The packets that ask for an acknowledgement after a timeout, whatever the window says.
@@ -143,7 +145,11 @@ impl Recovery {
             return false;
         }
         let round_trip = self.round_trip.smoothed();
-        self.paced_until = self.pacer.delay(now, bytes, window, round_trip);
+        let burst = match self.congestion.is_congested(now) {
+            true => Burst::SHORT,
+            false => Burst::LONG,
+        };
+        self.paced_until = self.pacer.delay(now, bytes, (window, round_trip), burst);
         self.paced_until.is_none()
     }
 
@@ -168,11 +174,15 @@ impl Recovery {
     }
 
     /// Whether a packet of the full size would fill the window, or its first half. If its acknowledgement was delayed, the path
-    /// would be idle meanwhile.
-    pub fn needs_ack(&self) -> bool {
+    /// would be idle meanwhile. On a congested path, packets with some `number`s in between need one as well.
+    pub fn needs_ack(&self, number: u64) -> bool {
         let (bytes, window) = (u64::from(self.size.packet_bytes()), self.window());
         let room = window.saturating_sub(self.in_flight_bytes);
-        room < 2 * bytes || (window / 2..window / 2 + bytes).contains(&room)
+        let is_step = || {
+            self.congestion.is_congested(self.last_sent_at)
+                && number.is_multiple_of((window / bytes / CONGESTED_ACKS).max(2))
+        };
+        room < 2 * bytes || room < window / 2 + bytes && (room >= window / 2 || is_step())
     }
 
     /// Whether the next packet is a probe after a timeout.

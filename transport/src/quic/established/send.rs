@@ -108,7 +108,8 @@ impl Established {
             ..Contents::default()
         };
         let is_last = self.streams.needs_ack(end - buffer.len());
-        if purpose == Purpose::Probe || is_last || self.recovery.needs_ack() {
+        if purpose == Purpose::Probe || is_last || self.recovery.needs_ack(self.keys.next_number())
+        {
             self.ask_for_ack(buffer);
         } else if self.is_ping_due {
             varint::put(buffer, kind::PING);

@@ -225,7 +225,10 @@ impl Sender {
         if !is_probe && (is_asleep || !recovery.may_send(now)) {
             return None;
         }
-        let (number, needs_ack) = (self.next_number, is_probe || recovery.needs_ack());
+        let (number, needs_ack) = (
+            self.next_number,
+            is_probe || recovery.needs_ack(self.next_number),
+        );
         self.next_number += 1;
         packets.waiting = packets.waiting.saturating_sub(1);
         recovery.sent(Sent {

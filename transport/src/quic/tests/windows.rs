@@ -57,3 +57,14 @@ fn a_burst_after_a_pause_leaves_within_a_round_trip() {
         );
     }
 }
+
+#[test]
+fn a_link_with_a_short_queue_is_kept_busy() {
+    for (queue_ns, used_min) in [(2 * MS, 0.9), (MS / 2, 0.5)] {
+        let outcome = settled(Link { queue_ns, ..LINK }, 1);
+        assert!(
+            outcome.used > used_min && outcome.lost < 0.015,
+            "{outcome:?}"
+        );
+    }
+}
