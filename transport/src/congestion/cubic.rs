@@ -2,9 +2,13 @@
 
 use synod_engine::ids::Time;
 
+use crate::paths::ETHERNET_MTU;
+
 /// The standard begins with 12,000 bytes for any MTU, which is less than two packets of 8,952 bytes.
 const INITIAL_WINDOW_BYTES: f64 = 1024.0 * 1024.0;
 const PACKETS_MIN: f64 = 2.0;
+/// The standard grows by packets. Ours are up to 44 times as large as those of an Ethernet, and would overflow a queue that much more often.
+const STEP_BYTES_MAX: f64 = ETHERNET_MTU as f64;
 /// What remains of the window after a loss, how fast it then grows, and the growth that makes it as fair as Reno.
 const BETA: f64 = 0.7;
 const C: f64 = 0.4;
@@ -42,7 +46,7 @@ impl Cubic {
     /// Bytes were acknowledged that were sent after the last reduction, while the window was the limit.
     pub fn grow(&mut self, now: Time, bytes: u64, round_trip_ns: u64, mtu: u64) {
         self.window = self.window(mtu) as f64 + self.window.fract();
-        let (bytes, mtu) = (bytes as f64, mtu as f64);
+        let (bytes, mtu) = (bytes as f64, (mtu as f64).min(STEP_BYTES_MAX));
         if self.window < self.threshold {
             self.window += bytes;
             return;
@@ -64,7 +68,7 @@ impl Cubic {
             false => self.window,
         };
         self.threshold = (self.window * BETA).max(PACKETS_MIN * mtu);
-        let seconds = ((self.peak - self.threshold).max(0.0) / mtu / C).cbrt();
+        let seconds = ((self.peak - self.threshold).max(0.0) / mtu.min(STEP_BYTES_MAX) / C).cbrt();
         self.peak_at = now.plus((seconds * 1e9) as u64);
         self.reno = self.threshold;
         self.window = match is_persistent {

@@ -1,6 +1,7 @@
 //! How well senders use a link, and how much they lose there.
 
 use super::bottleneck::{Bottleneck, LINK, Link, MS, Outcome};
+use crate::paths::PACKET_BYTES_MAX;
 
 /// Five seconds, after two in which the senders have got to know the link.
 fn settled(link: Link, senders: usize) -> Outcome {
@@ -67,4 +68,18 @@ fn a_link_with_a_short_queue_is_kept_busy() {
             "{outcome:?}"
         );
     }
+}
+
+/// The queue holds as much as a socket does with the default limits of Linux.
+#[test]
+fn large_packets_do_not_keep_overflowing_a_small_buffer() {
+    let link = Link {
+        mbit_per_s: 3_000,
+        round_trip_ns: MS / 2,
+        queue_ns: MS,
+        packet_bytes: PACKET_BYTES_MAX,
+        ..LINK
+    };
+    let outcome = settled(link, 4);
+    assert!(outcome.used > 0.95 && outcome.lost < 0.04, "{outcome:?}");
 }
