@@ -81,6 +81,11 @@ impl Congestion {
         let mtu = self.losses.mtu;
         if !is_idle && self.path.window >= self.cubic.window(mtu) {
             self.cubic.grow(now, bytes, round_trip_ns, mtu);
+            let shortest_ns = self.path.flow.shortest_latency_ns();
+            let has_queue = round_trip_ns >= shortest_ns + shortest_ns / 4;
+            if !has_queue && !self.losses.are_frequent() {
+                self.cubic.hasten(bytes);
+            }
         }
     }
 
@@ -203,11 +208,13 @@ impl Losses {
     /// Whether the rate is so high that a queue must be full.
     fn lost(&mut self, bytes: u64) -> bool {
         self.lost_bytes += bytes;
-        let sent_bytes = self.delivered_bytes + self.lost_bytes;
-        let congested = self.lost_bytes >= LOST_PACKETS_MIN * self.mtu
-            && self.lost_bytes * 100 > sent_bytes * LOSS_TOLERATED_PERCENT;
+        let congested = self.lost_bytes >= LOST_PACKETS_MIN * self.mtu && self.are_frequent();
         self.forget();
         congested
+    }
+
+    fn are_frequent(&self) -> bool {
+        self.lost_bytes * 100 > (self.delivered_bytes + self.lost_bytes) * LOSS_TOLERATED_PERCENT
     }
 
     fn forget(&mut self) {

@@ -13,6 +13,9 @@ const STEP_BYTES_MAX: f64 = ETHERNET_MTU as f64;
 const BETA: f64 = 0.7;
 const C: f64 = 0.4;
 const ALPHA: f64 = 3.0 * (1.0 - BETA) / (1.0 + BETA);
+/// From this multiple of its peak on, the window of an empty path grows by this share in each round trip.
+const HASTE_FROM_PEAKS: f64 = 1.5;
+const HASTE: f64 = 0.25;
 
 #[derive(Clone)]
 pub struct Cubic {
@@ -57,6 +60,14 @@ impl Cubic {
         self.reno += ALPHA * mtu * share;
         self.window += (target - self.window).clamp(0.0, self.window / 2.0) * share;
         self.window = self.window.max(self.reno);
+    }
+
+    /// The same bytes have met no queue. Far beyond the last peak, that shows that its cause is gone, and Cubic alone would need tens of
+    /// seconds to fill a long path again. YeAH-TCP (Baiocchi et al., 2007) has such a fast mode too.
+    pub fn hasten(&mut self, bytes: u64) {
+        if self.window > self.threshold.max(HASTE_FROM_PEAKS * self.peak) {
+            self.window += HASTE * bytes as f64;
+        }
     }
 
     /// A queue was full. If nothing has arrived for long, the window begins again with the least.

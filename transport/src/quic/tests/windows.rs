@@ -83,3 +83,17 @@ fn large_packets_do_not_keep_overflowing_a_small_buffer() {
     let outcome = settled(link, 4);
     assert!(outcome.used > 0.95 && outcome.lost < 0.04, "{outcome:?}");
 }
+
+#[test]
+fn a_long_link_is_soon_full_again_when_heavy_losses_have_ended() {
+    let link = Link {
+        round_trip_ns: 20 * MS,
+        lost_percent: 10,
+        ..LINK
+    };
+    let mut bottleneck = Bottleneck::new(link, 1);
+    assert!(bottleneck.saturate(5_000).used < 0.2);
+    bottleneck.link.lost_percent = 0;
+    let [_, outcome] = [1_500; 2].map(|ms| bottleneck.saturate(ms));
+    assert!(outcome.used > 0.95, "{outcome:?}");
+}
