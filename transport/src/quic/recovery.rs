@@ -16,6 +16,10 @@ use crate::path::MTU_MIN;
 const REORDERED_PACKETS: u64 = 3;
 /// Then it is waited for, but no longer than so many timeouts.
 const REORDERED_TIMEOUTS: u64 = 2;
+/// A path counts as lossy for so long after a loss.
+const LOSSY_NS: u64 = 1_000_000_000;
+/// Longer delays of acknowledgements are those of a crowd, which loses packets because it sends too many. It must not send more then.
+const LOSSY_ACK_DELAY_NS_MAX: u64 = 10_000_000;
 /// The acknowledgements for each window on a congested path. Each lets as much leave as it covers, which a short queue has to hold.
 const CONGESTED_ACKS: u64 = 8;
 /// If everything was lost for so many timeouts, congestion control begins again.
@@ -45,6 +49,8 @@ pub struct Recovery {
     loss_at: Option<Time>,
     /// Only after the first loss.
     reordering: Option<Box<Reordering>>,
+    /// See [`Recovery::is_lossy`].
+    lossy_until: Time,
     /// The timeouts since the last acknowledgement, and the probes that are owed for them.
     timeouts: u32,
     probes: u8,
@@ -104,6 +110,7 @@ impl Recovery {
             last_sent_at: Time(0),
             loss_at: None,
             reordering: None,
+            lossy_until: Time(0),
             timeouts: 0,
             probes: 0,
             ack_delay_ns,
@@ -183,6 +190,12 @@ impl Recovery {
                 && number.is_multiple_of((window / bytes / CONGESTED_ACKS).max(2))
         };
         room < 2 * bytes || room < window / 2 + bytes && (room >= window / 2 || is_step())
+    }
+
+    /// Whether a short path has just lost packets. The last packet of each burst then asks for an acknowledgement, so that its loss shows
+    /// after a round trip and not only after the delay that acknowledgements may have.
+    pub fn is_lossy(&self, now: Time) -> bool {
+        now < self.lossy_until
     }
 
     /// Whether the next packet is a probe after a timeout.
@@ -335,6 +348,9 @@ impl Recovery {
         if lost_bytes > 0 {
             self.in_flight_bytes -= lost_bytes;
             self.losses.bytes += lost_bytes;
+            if (self.round_trip.smoothed()..=LOSSY_ACK_DELAY_NS_MAX).contains(&self.ack_delay_ns) {
+                self.lossy_until = now.plus(LOSSY_NS);
+            }
             self.losses.events += 1;
             self.size.lost(now, suspect);
             self.congestion.set_mtu(self.size.packet_bytes());
@@ -364,7 +380,11 @@ impl Recovery {
     /// When [`Recovery::expire`] has something to do.
     #[inline]
     pub fn loss_deadline(&self) -> Option<Time> {
-        let doubled = || self.timeout_ns().saturating_mul(1 << self.timeouts);
+        let timeout_ns = match self.is_lossy(self.last_sent_at) {
+            true => self.round_trip.timeout(),
+            false => self.timeout_ns(),
+        };
+        let doubled = || timeout_ns.saturating_mul(1 << self.timeouts);
         let overdue_at = || (!self.sent.is_empty()).then(|| self.last_sent_at.plus(doubled()));
         self.loss_at.or_else(overdue_at)
     }

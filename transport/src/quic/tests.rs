@@ -172,6 +172,33 @@ fn a_lone_request_that_is_lost_travels_with_the_first_probes() {
 }
 
 #[test]
+fn a_loss_soon_after_another_one_shows_without_the_delay_of_acknowledgements() {
+    let mut pair = Pair::linked(OURS, 4, CALM);
+    let id = pair.ends[CALLER].open(Dir::Bi).unwrap();
+    // The milliseconds until a request has arrived, and the packets in both directions.
+    let request = |pair: &mut Pair, lost_percent| {
+        let (since, before, mut read) = (pair.now, pair.sent.len(), Vec::new());
+        pair.path.lost_percent = lost_percent;
+        pair.ends[CALLER].write(id, &mut vec![1; 100].into());
+        pair.run(2 * CALM.delay);
+        pair.path = CALM;
+        pair.run_until(|pair| {
+            pair.ends[CALLED].read(id, &mut read);
+            !read.is_empty()
+        });
+        let took = pair.now - since;
+        pair.run(SECOND / 100);
+        (took.as_millis(), pair.sent.len() - before)
+    };
+    request(&mut pair, 0);
+    for _ in 0..2 {
+        assert_eq!([100; 2].map(|lost| request(&mut pair, lost).0), [6, 1]);
+        assert_eq!(request(&mut pair, 0), (0, 2), "no probe is sent in vain");
+        pair.run(5 * SECOND / 4);
+    }
+}
+
+#[test]
 fn the_other_side_learns_why_a_connection_was_closed_even_after_a_loss() {
     for (makes, at) in PAIRINGS
         .into_iter()

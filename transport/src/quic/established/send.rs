@@ -88,6 +88,10 @@ impl Established {
         self.acks.write(now, number, buffer);
         let end = start + bytes_max - TAG_BYTES;
         let contents = (purpose != Purpose::Ack).then(|| self.write_contents(purpose, end, buffer));
+        let is_watched = purpose == Purpose::Contents && self.recovery.is_lossy(now);
+        if is_watched && !self.streams.has_output() && buffer.len() < end {
+            self.ask_for_ack(buffer);
+        }
         let bytes = buffer.len() - start + TAG_BYTES;
         assert!(bytes <= bytes_max, "the frames do not fit into the packet");
         // Padding must not make a packet need fragments.
