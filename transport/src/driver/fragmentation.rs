@@ -1,7 +1,7 @@
 //! When a connection makes packets larger than its path carries, and sends them in [`fragments`](super::fragments).
 //!
 //! Much of what a packet costs does not depend on its size. TCP pays that once for 64 KiB, since the kernel divides them afterwards.
-//! The same is done here while a connection sends much over a short path that loses nothing.
+//! The same is done here while a connection sends much over a short path that loses little.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,8 @@ use quinn_proto::Transmit;
 use super::fragments::{cut, fragments_of};
 use super::redundancy::ROUND_TRIP_MIN;
 use crate::gso::packets_of;
-use crate::paths::{Discovery, ETHERNET_MTU};
-use crate::quic::Connection;
+use crate::paths::{Discovery, ETHERNET_MTU, PACKET_BYTES_MAX};
+use crate::quic::{Connection, Losses};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// One lost fragment loses its whole packet. Beyond this share, congestion control would take that for a full queue.
@@ -29,9 +29,9 @@ pub struct Fragmentation {
     is_on: bool,
     /// When they last began.
     began_at: Instant,
-    /// The time of the last look, the bytes lost until then, and those sent since.
+    /// The time of the last look, what was lost until then, and the bytes sent since.
     looked_at: Instant,
-    lost_bytes: u64,
+    losses: Losses,
     sent_bytes: u64,
     paused_until: Instant,
     pause: Duration,
@@ -52,7 +52,7 @@ impl Fragmentation {
             is_on: false,
             began_at: now,
             looked_at: now,
-            lost_bytes: 0,
+            losses: Losses::default(),
             sent_bytes: 0,
             paused_until: now,
             pause: PAUSE_FIRST,
@@ -93,11 +93,13 @@ impl Fragmentation {
     fn look(&mut self, quic: &mut Connection, now: Instant) {
         let elapsed = now - std::mem::replace(&mut self.looked_at, now);
         let sent = std::mem::take(&mut self.sent_bytes);
-        let lost_ever = quic.stats().path.lost_bytes;
-        let lost = lost_ever - std::mem::replace(&mut self.lost_bytes, lost_ever);
+        let before = std::mem::replace(&mut self.losses, quic.losses());
+        // A buffer that overflows loses whole trains, whatever their packets. Fragments add up to one packet to each gap.
+        let added = (self.losses.gaps - before.gaps) * u64::from(PACKET_BYTES_MAX);
+        let is_short = quic.round_trip_min().is_some_and(|it| it < ROUND_TRIP_MIN);
         if self.is_on {
-            let is_lossy = 100 * lost > LOST_PERCENT_MAX * sent;
-            if is_lossy || !quic.is_outgrowing() {
+            let lost = added.min(self.losses.bytes - before.bytes);
+            if 100 * lost > LOST_PERCENT_MAX * sent || !quic.is_outgrowing() {
                 self.is_on = false;
                 if now >= self.began_at + FORGIVEN_AFTER {
                     self.pause = PAUSE_FIRST;
@@ -109,9 +111,9 @@ impl Fragmentation {
             return;
         }
         let is_heavy = sent as f64 >= self.from_bytes_per_s as f64 * elapsed.as_secs_f64();
-        let is_short = quic.round_trip_min().is_some_and(|it| it < ROUND_TRIP_MIN);
+        let is_clean = 100 * added <= LOST_PERCENT_MAX * sent / 4;
         let is_narrow = quic.mtu() <= ETHERNET_MTU;
-        if is_heavy && is_short && is_narrow && lost == 0 && now >= self.paused_until {
+        if is_heavy && is_short && is_narrow && is_clean && now >= self.paused_until {
             quic.set_outgrowing(now, true);
             (self.is_on, self.began_at) = (quic.is_outgrowing(), now);
         }

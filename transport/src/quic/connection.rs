@@ -15,6 +15,7 @@ use synod_engine::prefetch::Prefetch;
 
 use super::established::Established;
 use super::parameters::{Parameters, ResetToken};
+use super::recovery::Losses;
 use super::recv_stream::Ended;
 use super::session::Session;
 use super::streams::Streams;
@@ -344,6 +345,12 @@ impl Connection {
     pub fn round_trip_min(&self) -> Option<Duration> {
         let round_trip = &self.established.as_ref()?.recovery.round_trip;
         Some(Duration::from_nanos(round_trip.min()))
+    }
+
+    /// What was lost since the handshake.
+    pub fn losses(&self) -> Losses {
+        let established = self.established.as_ref();
+        established.map(|it| it.recovery.losses).unwrap_or_default()
     }
 
     /// What was sent, received and lost, in the form in which quinn reports it. It begins anew when the handshake is done.

@@ -29,6 +29,7 @@ mod varint;
 
 pub use connection::{Connection, Settings};
 pub use header::split;
+pub use recovery::Losses;
 pub use recv_stream::Ended;
 pub use routes::Routes;
 pub use session::{Accepting, Dialling};

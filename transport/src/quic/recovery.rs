@@ -74,6 +74,8 @@ pub struct Recovery {
 pub struct Losses {
     pub packets: u64,
     pub bytes: u64,
+    /// Runs of lost packets between those that arrived, and packets that were overtaken.
+    pub gaps: u64,
     /// How often congestion control was told of losses or marks.
     pub events: u64,
 }
@@ -271,6 +273,7 @@ impl Recovery {
                     && let Some(reordering) = &mut self.reordering
                 {
                     reordering.overtaken(now.since(packet.at));
+                    self.losses.gaps += 1;
                 }
                 settle(&packet.contents, Fate::Acked);
                 if packet.is_size_probe {
@@ -338,6 +341,7 @@ impl Recovery {
                 continue;
             }
             self.losses.packets += 1;
+            self.losses.gaps += u64::from(gap_began.is_none());
             (self.reordering.get_or_insert_default()).watch(packet.number, packet.at);
             (lost_bytes, lost_at) = (lost_bytes + u64::from(packet.bytes), packet.at);
             gap_ns = gap_ns.max(packet.at.since(*gap_began.get_or_insert(packet.at)));

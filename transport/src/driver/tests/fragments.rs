@@ -82,6 +82,31 @@ fn packets_are_small_while_the_path_loses_some_and_grow_again_afterwards() {
     expect_nothing_is_missing(world);
 }
 
+#[test]
+fn a_buffer_that_overflows_now_and_then_does_not_end_them() {
+    let mut world = linked(1_472, Limits::default());
+    assert!(stream(&mut world, HEAVY, SECOND) > 0);
+    for _ in 0..4 {
+        world.path.lost_percent = 100;
+        stream(&mut world, HEAVY, millis(12));
+        world.path.lost_percent = 0;
+        assert!(stream(&mut world, HEAVY, millis(300)) >= 140);
+    }
+    expect_nothing_is_missing(world);
+}
+
+#[test]
+fn they_are_not_tried_on_a_path_that_reorders() {
+    let mut world = linked(1_472, Limits::default());
+    world.path.jitter = Duration::from_micros(200);
+    assert_eq!(stream(&mut world, HEAVY, 2 * SECOND), 0);
+    assert_eq!(
+        world.sum(|counters| counters.udp_fragments_dropped.get()),
+        0
+    );
+    expect_nothing_is_missing(world);
+}
+
 /// Links last for months, and a loss now and then must not add up to pauses of minutes.
 #[test]
 fn losses_of_long_ago_do_not_lengthen_the_pause() {
