@@ -99,7 +99,8 @@ impl Fragmentation {
         let is_short = quic.round_trip_min().is_some_and(|it| it < ROUND_TRIP_MIN);
         if self.is_on {
             let lost = added.min(self.losses.bytes - before.bytes);
-            if 100 * lost > LOST_PERCENT_MAX * sent || !quic.is_outgrowing() {
+            let is_lossy = 100 * lost > LOST_PERCENT_MAX * sent;
+            if is_lossy || !is_short || !quic.is_outgrowing() {
                 self.is_on = false;
                 if now >= self.began_at + FORGIVEN_AFTER {
                     self.pause = PAUSE_FIRST;

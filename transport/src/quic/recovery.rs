@@ -237,7 +237,7 @@ impl Recovery {
             self.congestion.end_acks(now, self.in_flight_bytes);
             if let Some(sent_at) = acked.newest_at {
                 let delay_ns = delay_ns.min(self.ack_delay_ns);
-                self.round_trip.measure(now.since(sent_at), delay_ns);
+                self.round_trip.measure(now, now.since(sent_at), delay_ns);
             }
             if is_newest {
                 self.count_marks(now, ack.marks, &acked);

@@ -1,9 +1,15 @@
 //! The estimate of a path's round trip (RFC 9002, section 5). All times are in nanoseconds.
 
+use synod_engine::ids::Time;
+
 /// No timer is assumed to be more exact than this.
 const GRANULARITY_NS: u64 = 1_000_000;
 /// Anything longer is a pause of this process. It would keep a dead connection for three times as long as the pause.
 const MEASURED_NS_MAX: u64 = 10_000_000_000;
+/// A route may become longer, so the shortest round trip is forgotten after this time, as in the TCP of Linux. It takes some measurements
+/// as well, since a single one may contain a pause.
+const PERIOD_NS: u64 = 300_000_000_000;
+const PERIOD_MEASUREMENTS_MIN: u8 = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub struct RoundTrip {
@@ -12,6 +18,10 @@ pub struct RoundTrip {
     variation: u64,
     min: u64,
     is_measured: bool,
+    /// The shortest of the current period without the other side's delay, and the number of its measurements.
+    period_min: u64,
+    period_measurements: u8,
+    period_began: Time,
 }
 
 impl RoundTrip {
@@ -23,27 +33,43 @@ impl RoundTrip {
             variation: round_trip_ns / 2,
             min: round_trip_ns,
             is_measured: false,
+            period_min: u64::MAX,
+            period_measurements: 0,
+            period_began: Time(0),
         }
     }
 
     /// A packet was acknowledged after `latest`, of which the other side says that it has waited for `delay`.
-    pub fn measure(&mut self, latest: u64, delay: u64) {
+    pub fn measure(&mut self, now: Time, latest: u64, delay: u64) {
         let latest = latest.min(MEASURED_NS_MAX);
         if !self.is_measured {
             // The guess is rarely too short, so the delay may be believed as far as that remains.
             let first = latest.saturating_sub(delay).max(self.min.min(latest));
             *self = RoundTrip::guessed(first);
-            self.is_measured = true;
+            (self.is_measured, self.period_began) = (true, now);
             return;
         }
         self.latest = latest;
         self.min = self.min.min(latest);
+        self.age(now, latest.saturating_sub(delay));
         let adjusted = match latest >= self.min + delay {
             true => latest - delay,
             false => latest,
         };
         self.variation = (3 * self.variation + self.smoothed.abs_diff(adjusted)) / 4;
         self.smoothed = (7 * self.smoothed + adjusted) / 8;
+    }
+
+    fn age(&mut self, now: Time, adjusted: u64) {
+        self.period_min = self.period_min.min(adjusted);
+        self.period_measurements = self.period_measurements.saturating_add(1);
+        if now.since(self.period_began) > PERIOD_NS
+            && self.period_measurements >= PERIOD_MEASUREMENTS_MIN
+        {
+            self.min = self.min.max(self.period_min);
+            (self.period_min, self.period_measurements) = (u64::MAX, 0);
+            self.period_began = now;
+        }
     }
 
     pub fn smoothed(&self) -> u64 {
@@ -76,19 +102,31 @@ mod tests {
     #[test]
     fn a_delay_is_subtracted_but_never_below_the_shortest_round_trip() {
         let mut estimate = RoundTrip::guessed(1_000);
-        estimate.measure(25_800, 25_000);
+        estimate.measure(Time(0), 25_800, 25_000);
         assert_eq!((estimate.smoothed(), estimate.min()), (1_000, 1_000));
-        estimate.measure(6_800, 5_000);
+        estimate.measure(Time(0), 6_800, 5_000);
         assert_eq!(estimate.smoothed(), 1_100);
-        estimate.measure(1_900, 5_000);
+        estimate.measure(Time(0), 1_900, 5_000);
         assert_eq!((estimate.smoothed(), estimate.min()), (1_200, 1_000));
     }
 
     #[test]
     fn a_process_that_was_stopped_for_an_hour_does_not_wait_for_another_one() {
         let mut estimate = RoundTrip::guessed(1_000);
-        estimate.measure(1_000, 0);
-        estimate.measure(3_600_000_000_000, 0);
+        estimate.measure(Time(0), 1_000, 0);
+        estimate.measure(Time(0), 3_600_000_000_000, 0);
         assert!(estimate.timeout() < 2 * MEASURED_NS_MAX);
+    }
+
+    #[test]
+    fn the_shortest_follows_a_longer_route_but_not_a_longer_delay() {
+        for (delay, expected) in [(0, 9_000), (8_000, 1_000)] {
+            let mut estimate = RoundTrip::guessed(1_000);
+            for nth in 0..300 {
+                let latest = if nth < 10 { 1_000 } else { 9_000 };
+                estimate.measure(Time(nth * PERIOD_NS / 100), latest, delay);
+            }
+            assert_eq!(estimate.min(), expected);
+        }
     }
 }
