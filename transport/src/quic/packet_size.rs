@@ -9,7 +9,7 @@ use crate::paths::{Discovery, PACKET_BYTES_MAX};
 const TRIES: u8 = 3;
 /// The path has become narrower if large packets were lost so many times in a row, while small ones arrived.
 const LOSSES_MAX: u8 = 4;
-/// The next search follows after these times: when one has ended, and when the path has become narrower.
+/// The next search follows after these times: when one has ended, and when the path has become narrower or the result is doubtful.
 const SEARCH_AGAIN_NS: u64 = 600_000_000_000;
 const NARROWED_PAUSE_NS: u64 = 10_000_000_000;
 
@@ -21,6 +21,10 @@ pub struct PacketSize {
     /// Whether `mtu_max` is only what the path was expected to carry.
     is_guess: bool,
     search: Search,
+    /// Other packets were lost during the last search, so its probes may have been lost by chance.
+    is_doubtful: bool,
+    /// The last such result. If it is found again, it is believed.
+    doubted: u16,
     /// Whether the other side takes packets of [`PACKET_BYTES_MAX`], and whether they are sent.
     may_outgrow: bool,
     has_outgrown: bool,
@@ -54,6 +58,8 @@ impl PacketSize {
             step_min: discovery.step_min.max(1),
             is_guess: !discovery.is_search(),
             search: Search::Largest,
+            is_doubtful: false,
+            doubted: 0,
             may_outgrow: bytes_max >= PACKET_BYTES_MAX,
             has_outgrown: false,
             probe: None,
@@ -67,9 +73,10 @@ impl PacketSize {
         self.mtu
     }
 
-    /// The same, unless the path may carry more than this connection was allowed to try.
+    /// The same, unless the path may carry more than this connection was allowed to try, or was able to show.
     pub fn found_mtu(&self) -> Option<u16> {
-        (!self.is_guess || self.mtu < self.mtu_max).then_some(self.mtu)
+        let is_certain = !self.is_doubtful || self.mtu == self.mtu_max;
+        (is_certain && (!self.is_guess || self.mtu < self.mtu_max)).then_some(self.mtu)
     }
 
     pub fn packet_bytes(&self) -> u16 {
@@ -120,7 +127,13 @@ impl PacketSize {
                 self.mtu + (high - self.mtu).div_ceil(2)
             }
             Search::Beyond => PACKET_BYTES_MAX,
+            Search::UpTo(_) if self.is_doubtful && self.doubted != self.mtu => {
+                self.doubted = self.mtu;
+                self.rest(now, NARROWED_PAUSE_NS);
+                return None;
+            }
             Search::Resting { .. } | Search::Largest | Search::UpTo(_) => {
+                self.is_doubtful = false;
                 self.rest(now, SEARCH_AGAIN_NS);
                 return None;
             }
@@ -155,8 +168,9 @@ impl PacketSize {
         }
     }
 
-    /// Packets were lost that are larger than any that has arrived after them. The smallest of them had this size.
+    /// Packets were lost. `bytes` is the smallest of those that are larger than any that has arrived after them, or else `u16::MAX`.
     pub fn lost(&mut self, now: Time, bytes: u16) {
+        self.is_doubtful |= matches!(self.search, Search::Largest | Search::UpTo(_));
         // A packet of a size that has been given up says nothing about the present one.
         if bytes <= MTU_MIN || bytes > self.packet_bytes() {
             return;
@@ -237,5 +251,16 @@ mod tests {
             size.lost(Time(0), PACKET_BYTES_MAX);
         }
         assert_eq!((size.mtu(), size.packet_bytes()), (1_472, 1_472));
+    }
+
+    #[test]
+    fn a_search_amid_other_losses_is_soon_repeated_and_not_passed_on() {
+        let mut size = PacketSize::new(Discovery::confirm(8_972), u16::MAX);
+        size.lost(Time(0), u16::MAX);
+        search(&mut size, Time(0), 6_000);
+        assert_eq!((size.mtu(), size.found_mtu()), (5_086, None));
+        assert!(search(&mut size, Time(NARROWED_PAUSE_NS), 6_000) > 0);
+        assert_eq!(size.found_mtu(), Some(5_086));
+        assert_eq!(search(&mut size, Time(SEARCH_AGAIN_NS), 6_000), 0);
     }
 }
