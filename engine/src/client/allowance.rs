@@ -1,6 +1,6 @@
 //! How many commands a session may have under way.
 
-/// Both limits grow by one for every this many answered commands. If they grew faster, many commands would be refused as busy, and
+/// The capacity grows by one for every this many answered commands. If it grew faster, many commands would be refused as busy, and
 /// would have to wait twice.
 const ANSWERS_PER_GROWTH: u64 = 16;
 
@@ -25,14 +25,36 @@ impl Allowance {
         self.sendable = self.capacity;
     }
 
-    /// Nothing has come back for the commands that were `sent`.
+    /// Nothing has come back for the commands that were `sent`. If there were none, they are not the cause.
     pub fn on_silence(&mut self, sent: u64) {
-        self.sendable = self.sendable.min(sent / 2).max(1);
+        if sent > 0 {
+            self.sendable = self.sendable.min(sent / 2).max(1);
+        }
     }
 
     pub fn on_answered(&mut self, count: u64) {
         let growth = count / ANSWERS_PER_GROWTH + 1;
         self.capacity = self.capacity.saturating_add(growth);
-        self.sendable = self.sendable.saturating_add(growth);
+        // Up to the capacity, it doubles with each round trip.
+        self.sendable = self.sendable.saturating_add(count).min(self.capacity);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_silence_has_taken_comes_back_quickly_and_the_rest_slowly() {
+        let mut allowance = Allowance::UNLIMITED;
+        allowance.on_busy(1_600);
+        allowance.on_silence(0);
+        allowance.on_silence(800);
+        let round_trips = [(); 5].map(|()| {
+            let sent = allowance.sendable;
+            allowance.on_answered(sent);
+            sent
+        });
+        assert_eq!(round_trips, [400, 800, 1_600, 1_778, 1_890]);
     }
 }

@@ -230,3 +230,17 @@ fn a_silent_replica_gets_another_chance_if_the_others_keep_refusing() {
     });
     assert_eq!(asked.position(|asked| asked == 2), Some(51));
 }
+
+#[test]
+fn a_session_that_had_to_wait_to_be_opened_has_its_full_room() {
+    let (mut client, leader) = (Session::new(config(ReadMode::Quorum)), ReplicaId(1));
+    client.on_connected(Time(0), leader);
+    client.on_message(Time(0), leader, leads(1, 1));
+    let busy = Refused {
+        session: SessionId::NONE,
+        expected: CommandNumber(0),
+        reason: Reason::Busy { retry_after_us: 1 },
+    };
+    client.on_message(Time(0), leader, ServerMessage::Refused(busy));
+    assert_eq!((client.counters().busy, client.room()), (1, 10));
+}

@@ -121,7 +121,10 @@ impl Session {
                 // A refusal as busy shows that the replica is alive.
                 self.wait_from(now);
                 self.rewind(refused.expected);
-                self.allowance.on_busy(self.on_the_way());
+                // An Open is refused for want of sessions, which says nothing about the room for commands.
+                if self.id().is_some() {
+                    self.allowance.on_busy(self.on_the_way());
+                }
                 // Requests sent after the refused one will be refused because of the gap. That has been dealt with
                 // already.
                 self.resent_from = Some(self.cursor);
