@@ -85,6 +85,8 @@ pub struct Session {
     /// The last time anything came back, or when sending started.
     waiting_since: Time,
     retry_factor: u64,
+    /// The last reply took longer than `retry_after_ns`, so the next one has twice that time.
+    is_slow: bool,
     /// The target may not know yet that this connection belongs to the session.
     attach_due: bool,
     /// Everything was resent because the target did not know this connection. Whatever it refused before that is
@@ -121,6 +123,7 @@ impl Session {
             allowance: Allowance::UNLIMITED,
             waiting_since: Time::default(),
             retry_factor: 1,
+            is_slow: false,
             attach_due: false,
             attaching: false,
             probing: false,
@@ -467,14 +470,6 @@ impl Session {
         if let Phase::Opening { sent } | Phase::Closing { sent, .. } = &mut self.phase {
             *sent = false;
         }
-    }
-
-    fn progress(&mut self, now: Time) {
-        self.resent_from = None;
-        self.wait_from(now);
-        self.retry_factor = 1;
-        self.attaching = false;
-        self.probing = false;
     }
 
     fn fail(&mut self, failure: SessionError) {

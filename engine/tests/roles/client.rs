@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use synod_engine::client::{Session, SessionConfig};
 use synod_engine::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Slot, Time};
-use synod_engine::wire::client::{Answers, ReadMode, Reason, Refused, ServerMessage, Unanswered};
+use synod_engine::wire::client::{
+    Answers, ReadMode, Reason, Refused, Replies, ServerMessage, Unanswered,
+};
 
 use super::ballot;
 
@@ -243,4 +245,29 @@ fn a_session_that_had_to_wait_to_be_opened_has_its_full_room() {
     };
     client.on_message(Time(0), leader, ServerMessage::Refused(busy));
     assert_eq!((client.counters().busy, client.room()), (1, 10));
+}
+
+/// As over a satellite, where each command was sent twice and had the other replicas called.
+#[test]
+fn a_leader_that_is_always_a_little_late_is_waited_for() {
+    let (mut client, leader) = (Session::new(config(ReadMode::Quorum)), ReplicaId(1));
+    let (mut now, session, token) = (Time(0), SessionId(9), TOKEN);
+    client.on_connected(now, leader);
+    client.on_message(now, leader, leads(1, 1));
+    client.on_message(now, leader, ServerMessage::Opened { token, session });
+    let retries = [600, 600, 600, 10, 600].map(|latency_ms| {
+        let first = client.submit(now, ONE, 1).unwrap();
+        sent(&mut client, now);
+        now = now.plus(latency_ms * MS);
+        client.tick(now);
+        let replies = Replies {
+            session,
+            first,
+            count: 1,
+            replies: ONE,
+        };
+        client.on_message(now, leader, ServerMessage::Replies(replies));
+        client.counters().retries
+    });
+    assert_eq!(retries, [1, 1, 1, 1, 2]);
 }

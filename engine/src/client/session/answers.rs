@@ -68,7 +68,16 @@ impl Session {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
         self.allowance.on_answered(count);
+        self.is_slow = self.probing || now.since(self.waiting_since) >= self.config.retry_after_ns;
         self.progress(now);
+    }
+
+    fn progress(&mut self, now: Time) {
+        self.resent_from = None;
+        self.wait_from(now);
+        self.retry_factor = 1;
+        self.attaching = false;
+        self.probing = false;
     }
 
     /// The time for an answer begins. A replica owes none during a pause that it has asked for.
@@ -78,7 +87,8 @@ impl Session {
 
     /// When the target has been silent for too long.
     pub(super) fn retry_at(&self) -> Option<Time> {
-        let usual_ns = self.config.retry_after_ns * self.retry_factor;
+        let factor = self.retry_factor.max(1 + u64::from(self.is_slow));
+        let usual_ns = self.config.retry_after_ns * factor;
         let after = |since: Time, runs: &Runs| since.plus(runs.patience_ns(usual_ns));
         let waiting = match self.phase {
             Phase::Opening { .. } | Phase::Closing { .. } => true,
