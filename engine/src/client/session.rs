@@ -96,6 +96,8 @@ pub struct Session {
     probing: bool,
     /// See [`Session::take_wish_for_others`].
     wishes_others: bool,
+    /// When queries that any replica may answer last went to another one.
+    reader_changed_at: Time,
     events: Queue<Event>,
     counters: SessionCounters,
 }
@@ -128,6 +130,7 @@ impl Session {
             attaching: false,
             probing: false,
             wishes_others: false,
+            reader_changed_at: Time::default(),
             events: Queue::default(),
             counters: SessionCounters::default(),
         }

@@ -271,3 +271,19 @@ fn a_leader_that_is_always_a_little_late_is_waited_for() {
     });
     assert_eq!(retries, [1, 1, 1, 1, 2]);
 }
+
+#[test]
+fn queries_leave_the_leader_again_some_time_after_a_follower_was_late() {
+    let (mut client, now) = (reading(), Time(500 * MS));
+    client.tick(now);
+    assert_eq!(sent(&mut client, now), [1]);
+    client.on_message(now, ReplicaId(2), answer(1));
+    let asked = [1, 10, 11, 12, 30, 31].map(|second| {
+        let now = Time(second * 1_000 * MS);
+        let number = client.query(now, ONE, 1).unwrap();
+        let asked = sent(&mut client, now)[0];
+        client.on_message(now, ReplicaId(asked), answer(number.0));
+        asked
+    });
+    assert_eq!(asked, [1, 1, 1, 2, 2, 2]);
+}

@@ -13,6 +13,8 @@ use super::answers::BUSY_NS_MAX;
 
 /// The pause after a replica could not tell what is current. Another one may, or this one when it hears a leader.
 const NOT_CURRENT_NS: u64 = 10_000_000;
+/// A leader that has taken over the queries of another replica keeps them for so long.
+const FALLBACK_NS: u64 = 10_000_000_000;
 
 impl Session {
     /// Submits a run of `count` queries, encoded as count × (length u32 | query), and returns the number of the first.
@@ -80,8 +82,8 @@ impl Session {
         }
     }
 
-    /// There is a new connection or another leader. The leader has enough to do, so another replica is better at answering
-    /// queries. Only now: later on, the others may have refused.
+    /// The leader has enough to do, so another replica is better at answering queries. The others may have just refused, so this
+    /// needs a reason: a new connection, another leader, or time.
     pub(super) fn spare_leader(&mut self, now: Time) {
         if self.config.reads.is_for_any_replica() && self.routing.reads_from_leader() {
             self.ask_next(now);
@@ -96,6 +98,7 @@ impl Session {
 
     fn ask_next(&mut self, now: Time) {
         self.routing.next_reader();
+        self.reader_changed_at = now;
         self.queries.restart(now);
     }
 
@@ -129,6 +132,9 @@ impl Session {
         if let Some(answers) = self.queries.on_answers(now, answers) {
             self.retry_factor = 1;
             self.events.push_back(Event::Answers(answers));
+        }
+        if now.since(self.reader_changed_at) >= FALLBACK_NS {
+            self.spare_leader(now);
         }
     }
 
