@@ -43,7 +43,7 @@ pub struct Election {
     look_again_at: Time,
     /// Peers whose processes are said to have ended, and that have not been heard since.
     gone: ReplicaSet,
-    /// Candidacies since a leader was last heard.
+    /// Candidacies since a leader was last heard, or this replica had a value chosen.
     attempts: u32,
     /// The role in the last heartbeat, so that a change is reported immediately.
     last_role: Option<HeartbeatRole>,
@@ -224,6 +224,11 @@ impl Election {
     pub fn campaign_begun(&mut self) {
         self.leader = None;
         self.attempts += 1;
+    }
+
+    /// This replica leads and gets values chosen, so its earlier failures say nothing about its next candidacy.
+    pub fn succeeded(&mut self) {
+        self.attempts = 0;
     }
 
     /// How long a candidate waits for promises. This grows after each failure, since a fixed limit would never elect

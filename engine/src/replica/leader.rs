@@ -314,6 +314,7 @@ impl Replica {
             self.learner.progressed(now, chosen);
             if let Some(took_ns) = leader.on_chosen(now, chosen) {
                 self.tenure.succeeded(took_ns);
+                self.election.succeeded();
             }
             self.follow_voters(now);
             if self.serves() {

@@ -265,6 +265,9 @@ fn a_candidates_patience_doubles_with_each_failure_up_to_eight_times() {
         })
         .collect();
     assert_eq!(patience, [1, 1, 2, 4, 8, 8]);
+    let mut winner = election.clone();
+    winner.succeeded();
+    assert_eq!(winner.patience_ns(&config), TIMEOUT);
     election.on_leader(Time(0), ballot(1, 2), &config);
     election.campaign_begun();
     assert_eq!(election.patience_ns(&config), TIMEOUT);
