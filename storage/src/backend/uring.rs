@@ -66,6 +66,10 @@ impl UringWriter {
         syncs: bool,
     ) -> io::Result<UringWriter> {
         let ring = IoUring::new((writes_max as u32).next_power_of_two())?;
+        // Older kernels make the ring, and may then refuse the first write: those before 5.6 need registered buffers.
+        if !ring.params().is_feature_rw_cur_pos() {
+            return Err(io::Error::other("it needs Linux 5.6 or newer"));
+        }
         ring.submitter()
             .register_eventfd(signal.as_fd().as_raw_fd())?;
         let buffers = (0..writes_max)
