@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 
 use crate::error::OpenError;
 use crate::format::LOCK_FILE;
@@ -57,13 +58,17 @@ fn hold(
     directory: &Path,
     operation: FlockOperation,
 ) -> Result<DirectoryLock, OpenError> {
-    if flock(&file, operation).is_ok() {
-        return Ok(DirectoryLock(file));
+    match flock(&file, operation) {
+        Ok(()) => Ok(DirectoryLock(file)),
+        Err(Errno::WOULDBLOCK) => Err(OpenError::Locked {
+            path: directory.to_path_buf(),
+            holder: holder(&mut file),
+        }),
+        // Some network file systems have no locks.
+        Err(error) => Err(OpenError::io("locking", directory.join(LOCK_FILE))(
+            error.into(),
+        )),
     }
-    Err(OpenError::Locked {
-        path: directory.to_path_buf(),
-        holder: holder(&mut file),
-    })
 }
 
 fn holder(file: &mut File) -> String {
@@ -101,5 +106,20 @@ mod tests {
         drop(reader);
         DirectoryLock::take(directory.path()).unwrap();
         drop(inherited);
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_locked_is_not_said_to_be_in_use() {
+        use rustix::fs::{Mode, OFlags, open};
+
+        let directory = tempfile::tempdir().unwrap();
+        let file = open(directory.path(), OFlags::PATH, Mode::empty()).unwrap();
+        let held = hold(
+            file.into(),
+            directory.path(),
+            FlockOperation::NonBlockingLockExclusive,
+        );
+        let error = held.err().unwrap().to_string();
+        assert!(error.contains("locking"), "{error}");
     }
 }
