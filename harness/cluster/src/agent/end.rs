@@ -10,9 +10,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open};
+use rustix::process::Signal;
 
 use crate::agent::arguments::EndArguments;
+use crate::agent::pid_file::handle_of;
 use crate::agent::stop::{KILL_MAX, TERMINATE_MAX, ends_within, send};
 
 /// A device and an inode: a file, under whatever path a process came to it.
@@ -72,8 +73,7 @@ fn running_from(files: &BTreeSet<FileId>) -> anyhow::Result<Vec<(i32, OwnedFd)>>
         if pid == own || !executes(pid, files) {
             continue;
         }
-        let id = Pid::from_raw(pid).context("a process id is not zero")?;
-        let Ok(handle) = pidfd_open(id, PidfdFlags::empty()) else {
+        let Some(handle) = handle_of(pid)? else {
             continue;
         };
         // Looked at with the handle held: from now on the id can't be given to another.

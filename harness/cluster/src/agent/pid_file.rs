@@ -4,6 +4,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 
 use anyhow::Context;
+use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde::{Deserialize, Serialize};
 use synod_process::proc_fs::Stat;
@@ -55,8 +56,7 @@ impl PidFile {
         if self.boot != boot()? {
             return Ok(None);
         }
-        let pid = Pid::from_raw(self.pid).context("a process id is not zero")?;
-        let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else {
+        let Some(handle) = handle_of(self.pid)? else {
             return Ok(None);
         };
         // Looked at with the handle held: from now on the id can't be given to another.
@@ -66,6 +66,23 @@ impl PidFile {
 
     pub fn is_running(&self) -> anyhow::Result<bool> {
         Ok(self.open()?.is_some())
+    }
+}
+
+/// `None` if there is no such process.
+pub fn handle_of(pid: i32) -> anyhow::Result<Option<OwnedFd>> {
+    let id = Pid::from_raw(pid).context("a process id is not zero")?;
+    unless_gone(pidfd_open(id, PidfdFlags::empty())).with_context(|| {
+        format!("cannot tell whether process {pid} is running: that needs pidfd_open (Linux 5.3)")
+    })
+}
+
+/// The data of a process that is gone may be removed, so no other error must look like that.
+fn unless_gone<T>(opened: Result<T, Errno>) -> Result<Option<T>, Errno> {
+    match opened {
+        // With the last two, the id now belongs to a thread.
+        Err(Errno::SRCH | Errno::INVAL | Errno::NOENT) => Ok(None),
+        other => other.map(Some),
     }
 }
 
@@ -116,5 +133,13 @@ mod tests {
         }
         assert!(ended);
         child.wait().unwrap();
+    }
+
+    #[test]
+    fn a_refusal_by_the_kernel_does_not_mean_that_the_process_has_ended() {
+        assert!(handle_of(i32::MAX).unwrap().is_none());
+        for error in [Errno::NOSYS, Errno::PERM, Errno::MFILE] {
+            assert_eq!(unless_gone::<()>(Err(error)), Err(error));
+        }
     }
 }
