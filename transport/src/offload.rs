@@ -57,6 +57,8 @@ impl Offload {
             Some(libc::EAGAIN) => return Outcome::NoRoom,
             // Probes find the size of packets that way, and closed ports are reported elsewhere.
             Some(libc::EMSGSIZE | libc::ECONNREFUSED) => {}
+            // The queue of the interface is full, which is a loss like any other. To wait would hold up all other addresses.
+            Some(libc::ENOBUFS) => {}
             Some(libc::EIO | libc::EINVAL)
                 if first_of(transmit).is_some_and(|first| attempt(&first).is_ok()) =>
             {
