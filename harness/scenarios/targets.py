@@ -26,6 +26,7 @@ from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from disk import disk, first_write
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
+from paths import paths
 from reference import reference
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, steady, steady_lingering
@@ -318,6 +319,7 @@ ROWS = [
     ("held", "loopback, 10,000 connections for ten minutes", 11, held),
     ("returns", "loopback, hundreds of clients come back at once", 10, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
+    ("paths", "reordering, short queues, losses and bursts", 8, paths),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
 
