@@ -304,6 +304,8 @@ async fn arrived(
     room: usize,
     mut read: impl FnMut() -> io::Result<usize>,
 ) -> io::Result<usize> {
+    // A socket that is never empty would otherwise keep all other tasks from running.
+    tokio::task::coop::consume_budget().await;
     loop {
         socket.readable().await?;
         let mut count = None;

@@ -102,3 +102,18 @@ async fn frames_arrive_as_they_were_sent_encrypted_or_not() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_reader_that_always_finds_more_lets_other_tasks_run() {
+    let ((dialled, _back), (accepted, _forth)) = pair(&Security::Plaintext).await;
+    dialled.socket.writable().await.expect("a connection");
+    dialled.socket.try_write(&[0; 1_000]).expect("room");
+    let socket = &accepted.socket;
+    socket.readable().await.expect("a connection");
+    let other = tokio::spawn(async {});
+    for _ in 0..1_000 {
+        let read = super::arrived(socket, 1, || socket.try_read(&mut [0]));
+        read.await.expect("a byte");
+    }
+    assert!(other.is_finished());
+}
