@@ -47,6 +47,10 @@ pub struct Recovery {
     last_sent_at: Time,
     /// When the oldest packet is lost, if a later one has arrived.
     loss_at: Option<Time>,
+    /// The number and size of a large packet that has arrived. Earlier ones that are no larger were not lost for their size.
+    large_arrival: (u64, u16),
+    /// The last packet that has left the list was lost.
+    is_in_gap: bool,
     /// Only after the first loss.
     reordering: Option<Box<Reordering>>,
     /// See [`Recovery::is_lossy`].
@@ -111,6 +115,8 @@ impl Recovery {
             acked_end: 0,
             last_sent_at: Time(0),
             loss_at: None,
+            large_arrival: (0, 0),
+            is_in_gap: false,
             reordering: None,
             lossy_until: Time(0),
             timeouts: 0,
@@ -266,6 +272,10 @@ impl Recovery {
                 }
                 acked.packets += 1;
                 acked.bytes_max = acked.bytes_max.max(packet.bytes);
+                let (number, bytes) = self.large_arrival;
+                if number < oldest || packet.bytes >= bytes && packet.number > number {
+                    self.large_arrival = (packet.number, packet.bytes);
+                }
                 if packet.number + 1 == ack.newest.end {
                     acked.newest_at = Some(packet.at);
                 }
@@ -325,7 +335,7 @@ impl Recovery {
             .filter(|first| first.number < self.acked_end)
         {
             if first.is_acked {
-                gap_began = None;
+                (gap_began, self.is_in_gap) = (None, false);
                 self.sent.pop_front();
                 continue;
             }
@@ -341,11 +351,13 @@ impl Recovery {
                 continue;
             }
             self.losses.packets += 1;
-            self.losses.gaps += u64::from(gap_began.is_none());
+            self.losses.gaps += u64::from(!std::mem::replace(&mut self.is_in_gap, true));
             (self.reordering.get_or_insert_default()).watch(packet.number, packet.at);
             (lost_bytes, lost_at) = (lost_bytes + u64::from(packet.bytes), packet.at);
             gap_ns = gap_ns.max(packet.at.since(*gap_began.get_or_insert(packet.at)));
-            if packet.bytes > arrived_bytes.max(MTU_MIN) {
+            let (number, bytes) = self.large_arrival;
+            let is_cleared = packet.number < number && packet.bytes <= bytes;
+            if packet.bytes > arrived_bytes.max(MTU_MIN) && !is_cleared {
                 suspect = suspect.min(packet.bytes);
             }
         }
@@ -401,7 +413,6 @@ impl Recovery {
     /// The loss deadline has passed.
     pub fn expire(&mut self, now: Time, mut settle: impl FnMut(&Contents, Fate)) {
         if self.loss_at.is_some() {
-            // It was overtaken by a packet or two, whose size is no longer known.
             return self.find_losses(now, 0, settle);
         }
         self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);

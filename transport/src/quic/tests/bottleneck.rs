@@ -133,6 +133,17 @@ impl Bottleneck {
         took_ns as f64 / self.link.round_trip_ns as f64
     }
 
+    /// The size of the first sender's packets.
+    pub fn mtu(&self) -> u16 {
+        self.senders[0].recovery.size.mtu()
+    }
+
+    /// Sends one packet, and lets a tenth of a millisecond pass.
+    pub fn trickle(&mut self) {
+        self.offer(1);
+        (0..MS / 10 / STEP_NS).for_each(|_| self.step());
+    }
+
     fn offer(&mut self, waiting: u64) {
         for sender in &mut self.senders {
             sender.packets = Packets {
@@ -142,7 +153,7 @@ impl Bottleneck {
         }
     }
 
-    fn run(&mut self, ms: u64) {
+    pub fn run(&mut self, ms: u64) {
         (0..ms * MS / STEP_NS).for_each(|_| self.step());
     }
 
@@ -225,9 +236,10 @@ impl Sender {
         if !is_probe && (is_asleep || !recovery.may_send(now)) {
             return None;
         }
+        let is_watched = packets.waiting == 1 && recovery.is_lossy(now);
         let (number, needs_ack) = (
             self.next_number,
-            is_probe || recovery.needs_ack(self.next_number),
+            is_probe || is_watched || recovery.needs_ack(self.next_number),
         );
         self.next_number += 1;
         packets.waiting = packets.waiting.saturating_sub(1);

@@ -97,3 +97,27 @@ fn a_long_link_is_soon_full_again_when_heavy_losses_have_ended() {
     let [_, outcome] = [1_500; 2].map(|ms| bottleneck.saturate(ms));
     assert!(outcome.used > 0.95, "{outcome:?}");
 }
+
+/// On a path that reorders, each of them is found by a timer of its own.
+#[test]
+fn losses_in_a_row_are_no_black_hole_if_a_later_packet_of_their_size_has_arrived() {
+    let mut bottleneck = Bottleneck::new(
+        Link {
+            detour_percent: 20,
+            detour_ns: 5 * MS,
+            ..LINK
+        },
+        1,
+    );
+    (0..1_000).for_each(|_| bottleneck.trickle());
+    bottleneck.run(100);
+    for lost_percent in [100, 100, 100, 100, 100, 100, 0] {
+        bottleneck.link = Link {
+            lost_percent,
+            ..LINK
+        };
+        bottleneck.trickle();
+    }
+    bottleneck.run(100);
+    assert_eq!(bottleneck.mtu(), LINK.packet_bytes);
+}
