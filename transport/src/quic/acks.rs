@@ -11,7 +11,7 @@ use super::varint;
 
 /// An acknowledgement with so many ranges still fits into the smallest packet.
 const RANGES_MAX: usize = 64;
-/// After a gap, so many packets are acknowledged at once. Then their sender knows that the missing one is lost.
+/// After a gap, so many packets are acknowledged at once. Then their sender takes the missing one for lost, unless its path reorders.
 const URGENT_PACKETS: u64 = 3;
 /// Whatever the other side asks for.
 const DELAY_MAX_US: u64 = 1_000_000;

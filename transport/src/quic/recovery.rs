@@ -14,7 +14,8 @@ use crate::path::MTU_MIN;
 
 /// A packet is lost when one has arrived that was sent so many later, unless the path is known to reorder.
 const REORDERED_PACKETS: u64 = 3;
-/// Then it is waited for, but no longer than so many timeouts.
+/// Then it is waited for, but no longer than so many packets and timeouts. Each acknowledgement has to look at all packets behind it.
+const REORDERED_PACKETS_MAX: u64 = 1_024;
 const REORDERED_TIMEOUTS: u64 = 2;
 /// A path counts as lossy for so long after a loss.
 const LOSSY_NS: u64 = 1_000_000_000;
@@ -381,6 +382,7 @@ impl Recovery {
         let usual_ns = self.round_trip.loss_delay();
         let longest_ns = REORDERED_TIMEOUTS * self.round_trip.timeout();
         let wait_ns = match self.reordering.as_ref().and_then(|it| it.wait_ns()) {
+            Some(_) if packet.number + REORDERED_PACKETS_MAX < self.acked_end => 0,
             Some(wait_ns) => wait_ns.min(longest_ns).max(usual_ns),
             None if packet.number + REORDERED_PACKETS < self.acked_end => 0,
             None => usual_ns,

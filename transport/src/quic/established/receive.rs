@@ -53,7 +53,7 @@ impl Established {
         (self.active_at, self.is_answered) = (now, true);
         self.ping_at = self.keep_alive_ns.map(|ns| now.plus(ns));
         let packet = packet.freeze();
-        let (mut rest, mut needs_ack) = (&packet[frames], false);
+        let (mut rest, mut needs_ack, mut has_ack) = (&packet[frames], false, false);
         while !rest.is_empty() && self.closing.is_none() {
             let frame = Frame::take(&mut rest);
             let malformed = || violation(Code::FRAME_ENCODING_ERROR, "a frame is malformed");
@@ -61,6 +61,8 @@ impl Established {
             needs_ack |= !matches!(frame, Frame::Ack(_) | Frame::Padding);
             match frame {
                 Frame::Stream(part) => self.streams.receive(&part, &packet)?,
+                // No honest packet has a second one, and hundreds of them would take long.
+                Frame::Ack(_) if std::mem::replace(&mut has_ack, true) => {}
                 Frame::Ack(ack) => self.acknowledge(now, &ack)?,
                 Frame::Padding => {}
                 other => self.take_in_rare(now, from, other)?,

@@ -229,6 +229,13 @@ fn credit_that_comes_byte_by_byte_is_not_used_so() {
     assert_eq!(pieces.count(), 4);
 }
 
+#[test]
+fn only_the_first_acknowledgement_of_a_packet_is_worked_through() {
+    let mut pair = Pair::linked(OURS, 8, CALM);
+    say(&mut pair, &[0x02, 0, 0, 0, 0, 0x02, 1 << 20, 0, 0, 0]);
+    assert_eq!(pair.ends[CALLED].lost, None);
+}
+
 /// Its windows are given to others at once, and the other side can make its timeouts as long as it likes.
 #[test]
 fn a_connection_that_has_ended_keeps_no_bytes_and_is_soon_forgotten() {
