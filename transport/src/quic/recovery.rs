@@ -245,6 +245,9 @@ impl Recovery {
             if let Some(sent_at) = acked.newest_at {
                 let delay_ns = delay_ns.min(self.ack_delay_ns);
                 self.round_trip.measure(now, now.since(sent_at), delay_ns);
+                if self.is_idle && !self.congestion.is_congested(now) {
+                    self.round_trip.age(now);
+                }
             }
             if is_newest {
                 self.count_marks(now, ack.marks, &acked);

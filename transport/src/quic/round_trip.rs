@@ -51,7 +51,8 @@ impl RoundTrip {
         }
         self.latest = latest;
         self.min = self.min.min(latest);
-        self.age(now, latest.saturating_sub(delay));
+        self.period_min = self.period_min.min(latest.saturating_sub(delay));
+        self.period_measurements = self.period_measurements.saturating_add(1);
         let adjusted = match latest >= self.min + delay {
             true => latest - delay,
             false => latest,
@@ -60,9 +61,8 @@ impl RoundTrip {
         self.smoothed = (7 * self.smoothed + adjusted) / 8;
     }
 
-    fn age(&mut self, now: Time, adjusted: u64) {
-        self.period_min = self.period_min.min(adjusted);
-        self.period_measurements = self.period_measurements.saturating_add(1);
+    /// The path seems to have room, so a round trip that has long been longer is not due to a queue.
+    pub fn age(&mut self, now: Time) {
         if now.since(self.period_began) > PERIOD_NS
             && self.period_measurements >= PERIOD_MEASUREMENTS_MIN
         {
@@ -124,7 +124,9 @@ mod tests {
             let mut estimate = RoundTrip::guessed(1_000);
             for nth in 0..300 {
                 let latest = if nth < 10 { 1_000 } else { 9_000 };
-                estimate.measure(Time(nth * PERIOD_NS / 100), latest, delay);
+                let now = Time(nth * PERIOD_NS / 100);
+                estimate.measure(now, latest, delay);
+                estimate.age(now);
             }
             assert_eq!(estimate.min(), expected);
         }

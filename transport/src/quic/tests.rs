@@ -234,6 +234,18 @@ fn a_quiet_link_lasts_and_a_dead_one_ends() {
 }
 
 #[test]
+fn a_quiet_link_learns_that_its_route_has_become_longer() {
+    let mut pair = Pair::linked(OURS, 6, CALM);
+    pair.path.delay = SECOND / 50;
+    for _ in 0..700 {
+        pair.ends[CALLER].ours().ping();
+        pair.run(SECOND);
+    }
+    let shortest = pair.ends[CALLER].ours().round_trip_min().unwrap();
+    assert_eq!(shortest.as_millis(), 40);
+}
+
+#[test]
 fn a_caller_keeps_its_connection_when_its_address_changes() {
     for makes in PAIRINGS {
         let mut pair = Pair::linked(makes, 7, CALM);
