@@ -34,7 +34,7 @@ const PACKETS_MIN: u64 = 10;
 const FLOOR_BYTES_MAX: u64 = 90_000;
 /// A connection may have at least this many packets in flight until the rate of its path is known.
 const PACKETS_FIRST: u64 = 44;
-/// A queue that has overflowed is remembered for so long.
+/// A path counts as congested for so long after the window was reduced.
 const CONGESTED_NS: u64 = 60_000_000_000;
 
 /// Of one connection.
@@ -117,7 +117,7 @@ impl Congestion {
         }
     }
 
-    /// Whether a queue on the path has overflowed lately.
+    /// Whether the window had to be reduced lately.
     #[inline]
     pub fn is_congested(&self, now: Time) -> bool {
         self.reduced_at

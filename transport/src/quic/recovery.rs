@@ -61,6 +61,8 @@ pub struct Recovery {
     probes: u8,
     /// How long the other side may delay an acknowledgement.
     pub ack_delay_ns: u64,
+    /// The same for this side, as the other one has asked. Only that tells a lone client that its replica has a crowd.
+    pub own_ack_delay_ns: u64,
     pub round_trip: RoundTrip,
     pub size: PacketSize,
     congestion: Congestion,
@@ -123,6 +125,7 @@ impl Recovery {
             timeouts: 0,
             probes: 0,
             ack_delay_ns,
+            own_ack_delay_ns: 0,
             round_trip,
             congestion: Congestion::new(size.packet_bytes()),
             size,
@@ -368,7 +371,8 @@ impl Recovery {
         if lost_bytes > 0 {
             self.in_flight_bytes -= lost_bytes;
             self.losses.bytes += lost_bytes;
-            if (self.round_trip.smoothed()..=LOSSY_ACK_DELAY_NS_MAX).contains(&self.ack_delay_ns) {
+            let is_in_crowd = self.ack_delay_ns.max(self.own_ack_delay_ns) > LOSSY_ACK_DELAY_NS_MAX;
+            if self.round_trip.smoothed() <= self.ack_delay_ns && !is_in_crowd {
                 self.lossy_until = now.plus(LOSSY_NS);
             }
             self.losses.events += 1;

@@ -196,6 +196,11 @@ fn a_loss_soon_after_another_one_shows_without_the_delay_of_acknowledgements() {
         assert_eq!(request(&mut pair, 0), (0, 2), "no probe is sent in vain");
         pair.run(5 * SECOND / 4);
     }
+    // ACK_FREQUENCY with 25 ms, as a replica with a crowd sends it.
+    let frame = [0x40, 0xaf, 1, 8, 0x80, 0, 0x61, 0xa8, 2];
+    let packet = pair.ends[CALLED].ours().established().forge(&frame);
+    pair.inject(CALLER, pair.ends[CALLED].address, &packet);
+    assert_eq!([100; 2].map(|lost| request(&mut pair, lost).0), [6, 6]);
 }
 
 #[test]

@@ -104,7 +104,10 @@ impl Established {
         match frame {
             Frame::Stream(_) | Frame::Ack(_) | Frame::Padding | Frame::Ping => {}
             Frame::ImmediateAck => self.acks.hurry(now),
-            Frame::AckFrequency(asked) => self.acks.set_frequency(now, &asked),
+            Frame::AckFrequency(asked) => {
+                self.acks.set_frequency(now, &asked);
+                self.recovery.own_ack_delay_ns = asked.delay_max_us.saturating_mul(1_000);
+            }
             Frame::MaxData(credit) => self.streams.allow(credit),
             Frame::MaxStreamData { id, credit } => self.streams.allow_stream(id, credit)?,
             Frame::MaxStreams(dir, count) => self.streams.allow_streams(dir, count),
