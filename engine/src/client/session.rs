@@ -43,6 +43,7 @@ pub struct SessionConfig {
     /// which is [`REQUEST_BYTES_MAX`](super::REQUEST_BYTES_MAX) by default.
     pub request_bytes_max: usize,
     /// If nothing comes back for this long, the oldest request is resent. A long one has at least the time that it takes at 4 Mbit/s.
+    /// Soon after a late reply, the time is doubled.
     pub retry_after_ns: u64,
     /// If a command is not answered within this time, it is reported as late.
     pub deadline_ns: u64,
@@ -85,8 +86,8 @@ pub struct Session {
     /// The last time anything came back, or when sending started.
     waiting_since: Time,
     retry_factor: u64,
-    /// The last reply took longer than `retry_after_ns`, so the next one has twice that time.
-    is_slow: bool,
+    /// A reply took longer than `retry_after_ns`, so until then others have twice that time.
+    slow_until: Time,
     /// The target may not know yet that this connection belongs to the session.
     attach_due: bool,
     /// Everything was resent because the target did not know this connection. Whatever it refused before that is
@@ -125,7 +126,7 @@ impl Session {
             allowance: Allowance::UNLIMITED,
             waiting_since: Time::default(),
             retry_factor: 1,
-            is_slow: false,
+            slow_until: Time::default(),
             attach_due: false,
             attaching: false,
             probing: false,

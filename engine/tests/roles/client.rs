@@ -255,7 +255,7 @@ fn a_leader_that_is_always_a_little_late_is_waited_for() {
     client.on_connected(now, leader);
     client.on_message(now, leader, leads(1, 1));
     client.on_message(now, leader, ServerMessage::Opened { token, session });
-    let retries = [600, 600, 600, 10, 600].map(|latency_ms| {
+    let retries = [600, 600, 0, 600, 300, 300, 600].map(|latency_ms| {
         let first = client.submit(now, ONE, 1).unwrap();
         sent(&mut client, now);
         now = now.plus(latency_ms * MS);
@@ -269,7 +269,7 @@ fn a_leader_that_is_always_a_little_late_is_waited_for() {
         client.on_message(now, leader, ServerMessage::Replies(replies));
         client.counters().retries
     });
-    assert_eq!(retries, [1, 1, 1, 1, 2]);
+    assert_eq!(retries, [1, 1, 1, 1, 1, 1, 2]);
 }
 
 #[test]

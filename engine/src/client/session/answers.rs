@@ -68,7 +68,9 @@ impl Session {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
         self.allowance.on_answered(count);
-        self.is_slow = self.probing || now.since(self.waiting_since) >= self.config.retry_after_ns;
+        if self.probing || now.since(self.waiting_since) >= self.config.retry_after_ns {
+            self.slow_until = now.plus(self.config.retry_after_ns);
+        }
         self.progress(now);
     }
 
@@ -87,7 +89,8 @@ impl Session {
 
     /// When the target has been silent for too long.
     pub(super) fn retry_at(&self) -> Option<Time> {
-        let factor = self.retry_factor.max(1 + u64::from(self.is_slow));
+        let is_slow = self.waiting_since < self.slow_until;
+        let factor = self.retry_factor.max(1 + u64::from(is_slow));
         let usual_ns = self.config.retry_after_ns * factor;
         let after = |since: Time, runs: &Runs| since.plus(runs.patience_ns(usual_ns));
         let waiting = match self.phase {
