@@ -99,6 +99,8 @@ pub struct Session {
     wishes_others: bool,
     /// When queries that any replica may answer last went to another one.
     reader_changed_at: Time,
+    /// How often they were taken from the leader only because time had passed.
+    reader_returns: u32,
     events: Queue<Event>,
     counters: SessionCounters,
 }
@@ -132,6 +134,7 @@ impl Session {
             probing: false,
             wishes_others: false,
             reader_changed_at: Time::default(),
+            reader_returns: 0,
             events: Queue::default(),
             counters: SessionCounters::default(),
         }

@@ -273,17 +273,18 @@ fn a_leader_that_is_always_a_little_late_is_waited_for() {
 }
 
 #[test]
-fn queries_leave_the_leader_again_some_time_after_a_follower_was_late() {
-    let (mut client, now) = (reading(), Time(500 * MS));
-    client.tick(now);
-    assert_eq!(sent(&mut client, now), [1]);
-    client.on_message(now, ReplicaId(2), answer(1));
-    let asked = [1, 10, 11, 12, 30, 31].map(|second| {
+fn queries_return_to_a_follower_that_was_late_and_later_each_time() {
+    let mut client = reading();
+    client.on_message(Time(0), ReplicaId(2), answer(1));
+    let tried = (1..80).filter(|second| {
         let now = Time(second * 1_000 * MS);
         let number = client.query(now, ONE, 1).unwrap();
         let asked = sent(&mut client, now)[0];
+        let now = now.plus(if asked == 2 { 500 * MS } else { MS });
+        client.tick(now);
+        sent(&mut client, now);
         client.on_message(now, ReplicaId(asked), answer(number.0));
-        asked
+        asked == 2
     });
-    assert_eq!(asked, [1, 1, 1, 2, 2, 2]);
+    assert_eq!(tried.collect::<Vec<_>>(), [1, 13, 35, 77]);
 }

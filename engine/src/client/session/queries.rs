@@ -13,8 +13,10 @@ use super::answers::BUSY_NS_MAX;
 
 /// The pause after a replica could not tell what is current. Another one may, or this one when it hears a leader.
 const NOT_CURRENT_NS: u64 = 10_000_000;
-/// A leader that has taken over the queries of another replica keeps them for so long.
+/// A leader that has taken over the queries of another replica keeps them for so long. The time doubles, since that one may
+/// delay them again.
 const FALLBACK_NS: u64 = 10_000_000_000;
+const FALLBACK_DOUBLINGS_MAX: u32 = 6;
 
 impl Session {
     /// Submits a run of `count` queries, encoded as count × (length u32 | query), and returns the number of the first.
@@ -133,7 +135,9 @@ impl Session {
             self.retry_factor = 1;
             self.events.push_back(Event::Answers(answers));
         }
-        if now.since(self.reader_changed_at) >= FALLBACK_NS {
+        let is_due = now.since(self.reader_changed_at) >= FALLBACK_NS << self.reader_returns;
+        if is_due && self.routing.reads_from_leader() {
+            self.reader_returns = (self.reader_returns + 1).min(FALLBACK_DOUBLINGS_MAX);
             self.spare_leader(now);
         }
     }
