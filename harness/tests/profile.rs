@@ -95,6 +95,25 @@ fn a_profile_finds_replicas_that_have_hosts_of_their_own() {
 }
 
 #[test]
+#[ignore = "needs perf, and leave to record; see CONTRIBUTING.md"]
+fn a_profile_of_reads_leaves_out_the_writing_of_their_keys() {
+    let _turn = one_at_a_time();
+    let folder = directory();
+    let line =
+        "profile --state-machine kv --reads 1 --payload 4096 --seconds 2 --warmup 0 --json --out";
+    let mut arguments: Vec<&str> = line.split(' ').collect();
+    arguments.push(folder.path().to_str().expect("UTF-8"));
+    let finished = run(&arguments);
+    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    let events = finished.json()["processes"][0]["events"].clone();
+    let mut all = events.as_array().expect("a list").iter();
+    let syncs = all
+        .find(|event| event["metric"] == "wal_syncs")
+        .expect("it is listed");
+    assert!(syncs["per_command"].as_f64() < Some(1e-4), "{syncs}");
+}
+
+#[test]
 fn what_cannot_be_profiled_is_said_in_one_line() {
     let folder = directory();
     let out = folder.path().to_str().expect("UTF-8");

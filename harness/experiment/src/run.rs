@@ -226,6 +226,7 @@ async fn run_window(
     };
     let start_watch = Watch::prepare(directories);
     unless_ended(load.window_start(), cluster, watching).await?;
+    progress.begin_window();
     let start = tokio::time::Instant::now();
     *watch = Some(start_watch());
     let mut counters = WindowCounters::default();

@@ -1,6 +1,7 @@
 //! Shows how a run goes, on stderr: one live line on a terminal, plain lines elsewhere.
 
 use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::log;
 
@@ -8,6 +9,7 @@ pub struct Progress {
     terminal: bool,
     /// Stands before each line. A run among many shows only its current step, and only on a terminal.
     within: Option<String>,
+    is_measuring: AtomicBool,
 }
 
 const CLEAR_LINE: &str = "\r\x1b[2K";
@@ -23,6 +25,7 @@ impl Progress {
         Progress {
             terminal: std::io::stderr().is_terminal(),
             within: None,
+            is_measuring: AtomicBool::new(false),
         }
     }
 
@@ -32,6 +35,16 @@ impl Progress {
             within: Some(what),
             ..Progress::new()
         }
+    }
+
+    /// The measured window begins.
+    pub fn begin_window(&self) {
+        self.is_measuring.store(true, Ordering::Relaxed);
+    }
+
+    /// For those who observe a run from another thread.
+    pub fn has_window_begun(&self) -> bool {
+        self.is_measuring.load(Ordering::Relaxed)
     }
 
     /// A step that stays on the screen.

@@ -68,7 +68,7 @@ pub fn run(arguments: &ProfileArguments) -> anyhow::Result<()> {
     let observer = Observer {
         perf: &perf,
         results: out.join(&plan.name),
-        warmup: Duration::from_secs(u64::from(plan.warmup_s)),
+        progress: &progress,
         length: record_time(arguments),
         keep_perf: arguments.keep_perf,
         over: &over,

@@ -10,6 +10,7 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::metrics::Readings;
 use synod_network::namespaces::Stay;
 use synod_process::output::write_whole;
+use synod_process::progress::Progress;
 use synod_records::names;
 use synod_records::profile::{Profile, SCHEMA_VERSION};
 
@@ -30,7 +31,7 @@ pub struct Observer<'a> {
     pub perf: &'a Perf,
     /// The result folder of the run; its full path, as the run's processes are given it.
     pub results: PathBuf,
-    pub warmup: Duration,
+    pub progress: &'a Progress,
     /// How long to record.
     pub length: Duration,
     pub keep_perf: bool,
@@ -63,8 +64,7 @@ impl Observer<'_> {
         // The replicas may be reached from there only.
         let _stay = Stay::with(load)?;
         let watched = Watched::of_load(&self.results.join(names::LOAD))?;
-        let leader = self.wait_for_commands(&watched).await?;
-        self.pause(self.warmup).await?;
+        let leader = self.wait_for_window(&watched).await?;
         let mut subjects = self.subjects(&watched, leader, load)?;
         let pids: Vec<i32> = subjects.iter().map(|subject| subject.pid).collect();
         // In the run's own folder, which nobody but the run had before.
@@ -189,11 +189,11 @@ impl Observer<'_> {
         }
     }
 
-    /// The load has begun when something was applied. Returns the leader.
-    async fn wait_for_commands(&self, watched: &Watched) -> anyhow::Result<ReplicaId> {
+    /// Returns the leader. Only the run knows when the window begins, since a load may first have to write its keys.
+    async fn wait_for_window(&self, watched: &Watched) -> anyhow::Result<ReplicaId> {
         loop {
             if let Some(leader) = watched.leader().await?
-                && watched.commands(leader).await? > 0
+                && self.progress.has_window_begun()
             {
                 return Ok(leader);
             }
