@@ -196,7 +196,10 @@ fn empty_queries_that_come_one_by_one_fit_their_queues() {
     assert_within(line(&config(3), "queries_waiting"), || {
         let mut queue = QueryQueue::default();
         for wait in [Wait::ReadIndex(following), confirmation, Wait::Nothing] {
-            while queue.push(ClientId(1), empty_queries(1), wait).is_ok() {}
+            // One client gets only half of the room.
+            for client in (0..100).map(ClientId) {
+                while queue.push(client, empty_queries(1), wait).is_ok() {}
+            }
             queue.expire(Time(1), 1, |_, _| {});
             queue.give_up(|_, _| {});
         }
