@@ -260,3 +260,11 @@ impl Whom {
         })
     }
 }
+
+#[cfg(test)]
+impl DetachedClients {
+    /// The packets that have arrived in fragments.
+    pub(super) fn reassembled(&self) -> u64 {
+        self.lines.counters.udp_reassembled_packets.get()
+    }
+}

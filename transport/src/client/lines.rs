@@ -11,21 +11,21 @@ use super::keep_alive::{LOOK_EVERY, on_tick};
 use super::line::{Line, Scratch};
 use super::orders::Call;
 use super::shared::Shared;
+use crate::counters::Counters;
 use crate::driver::connections::{Came, Connection, Connections};
 use crate::driver::end::End;
-use crate::driver::fragmentation::Fragmentation;
+use crate::driver::fragmentation::{FRAGMENTING_CLIENTS_MAX, Fragmentation};
+use crate::driver::reassembly::Reassembly;
 use crate::driver::received::Received;
 use crate::endpoint;
 use crate::handshake::HandshakeError;
 use crate::identity::replica_name;
 use crate::limits::FRAGMENTS_FROM_BYTES_PER_S;
-use crate::paths::Paths;
+use crate::paths::{PACKET_BYTES_MAX, Paths};
 use crate::seeded::Seed;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, such an answer may be lost.
 const RESPONSES_MAX: usize = 64;
-/// A connection that finds so many others in its process is not expected to send much, and never sends fragments.
-const FRAGMENTING_MAX: usize = 32;
 /// The connections that are read in one turn. Their users then send again while they are still in the cache of the CPU.
 pub const READ_IN_A_TURN_MAX: usize = 16;
 
@@ -44,6 +44,9 @@ pub struct Lines {
     /// The connection of each call that has not ended.
     calls: HashMap<u64, usize>,
     paths: Paths,
+    reassembly: Reassembly,
+    /// Only those of fragments are used.
+    pub counters: Box<Counters>,
     scratch: Scratch,
     responses: VecDeque<(usize, Transmit, Vec<u8>)>,
     /// When to look at clients again, numbered because several may have the same time.
@@ -61,7 +64,7 @@ impl Lines {
         mtu_max: u16,
         now: Instant,
     ) -> Lines {
-        let config = endpoint::endpoint_config(None, mtu_max, seed);
+        let config = endpoint::endpoint_config(None, mtu_max.max(PACKET_BYTES_MAX), seed);
         Lines {
             now,
             began_at: now,
@@ -71,6 +74,8 @@ impl Lines {
             unread: VecDeque::new(),
             calls: HashMap::new(),
             paths,
+            reassembly: Reassembly::default(),
+            counters: Box::default(),
             scratch: Scratch::default(),
             responses: VecDeque::new(),
             alarms: BTreeMap::new(),
@@ -106,7 +111,7 @@ impl Lines {
 
     fn read_from(&mut self, socket: usize, received: &mut Received) {
         while self.read < READ_IN_A_TURN_MAX
-            && let Some(datagram) = received.take()
+            && let Some(datagram) = self.reassembly.next_packet(received, &self.counters)
         {
             match self.connections.receive(self.now, received, datagram) {
                 Came::For(at) if self.current == Some(at) => {}
@@ -180,7 +185,7 @@ impl Lines {
         let (to, now) = (&call.to, self.now);
         let name = replica_name(to.local.cluster, to.replica);
         let discovery = self.paths.discovery(now, to.address, |_| None);
-        let is_one_of_few = self.calls.len() < FRAGMENTING_MAX && self.packets_max > 1;
+        let is_one_of_few = self.calls.len() < FRAGMENTING_CLIENTS_MAX && self.packets_max > 1;
         let rate = is_one_of_few.then_some(FRAGMENTS_FROM_BYTES_PER_S);
         let (transport, settings) = endpoint::for_line(discovery, self.calls.len());
         let mut config = to.config.clone();

@@ -22,7 +22,7 @@ mod greeting;
 mod links;
 mod network;
 mod peer;
-mod reassembly;
+pub mod reassembly;
 pub mod received;
 mod redundancy;
 mod refusals;

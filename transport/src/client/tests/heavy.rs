@@ -1,9 +1,9 @@
-//! A client that sends much over an Ethernet.
+//! A client that sends or gets much over an Ethernet.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_engine::wire::client::ClientMessage;
+use synod_engine::wire::client::{ClientMessage, ReplicaStatus, ServerMessage};
 
 use super::{REPLICA, World};
 
@@ -34,4 +34,24 @@ fn only_a_client_that_sends_much_has_its_packets_in_fragments() {
     assert_eq!(reassembled(2_000), 0);
     let large = reassembled(100_000);
     assert!(large > 1_000, "{large}");
+}
+
+#[test]
+fn a_heavy_stream_of_replies_has_its_packets_in_fragments() {
+    let mut world = World::with_mtu(1, Duration::from_micros(50), 1_472);
+    world.until_connected(1);
+    world
+        .clients
+        .clients(0)
+        .change(|core| drop(core.order(REPLICA, &ClientMessage::Status)));
+    world.run_until(|world| world.answered.is_some());
+    let reply = ServerMessage::StatusReply(ReplicaStatus::default()).encode();
+    let replies = Bytes::from(reply.repeat(60_000 / reply.len()));
+    for _ in 0..500 {
+        world.replica.reply(world.answered.unwrap(), &replies);
+        let until = world.now + Duration::from_millis(2);
+        world.run_until(|world| world.now >= until);
+    }
+    let large = world.clients.reassembled();
+    assert!(large > 100, "{large}");
 }

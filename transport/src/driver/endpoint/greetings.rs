@@ -8,6 +8,7 @@ use crate::close::CloseCode;
 use crate::driver::client::{ClientEnd, ClientStream};
 use crate::driver::connections::{Connection, Stage};
 use crate::driver::end::End;
+use crate::driver::fragmentation::FRAGMENTING_CLIENTS_MAX;
 use crate::driver::greeting::{Greeted, PeerGreeting, peer_certificate};
 use crate::driver::peer::PeerStreams;
 use crate::driver::streams::{InStream, OutStream};
@@ -62,7 +63,9 @@ impl Endpoint {
                         Ok(())
                     }
                     Some((Role::Client, _)) => {
-                        connection.fragmentation = None;
+                        if self.clients.len() >= FRAGMENTING_CLIENTS_MAX {
+                            connection.fragmentation = None;
+                        }
                         let identity = match client_identity(leaf.as_ref(), cluster) {
                             Ok(identity) => identity,
                             Err(error) => {
