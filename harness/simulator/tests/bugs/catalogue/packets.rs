@@ -108,6 +108,10 @@ pub const BUGS: &[Bug] = &[
             TRANSPORT,
             "a_frame_that_is_longer_than_the_window_does_not_wait_for_answers",
         ),
-        &[edit(SEND, "|| «self.recovery.needs_ack()» {", "false")],
+        &[edit(
+            SEND,
+            "|| «self.recovery.needs_ack(self.keys.next_number())» {",
+            "false",
+        )],
     ),
 ];
