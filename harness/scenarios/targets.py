@@ -319,7 +319,7 @@ ROWS = [
     ("held", "loopback, 10,000 connections for ten minutes", 11, held),
     ("returns", "loopback, hundreds of clients come back at once", 10, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
-    ("paths", "reordering, short queues, losses and bursts", 8, paths),
+    ("paths", "reordering, short queues, losses and bursts", 20, paths),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
 
