@@ -304,12 +304,12 @@ async fn a_long_frame_that_finds_no_room_is_refused_as_busy_and_its_connection_g
     answer(&mut slow).await;
 
     let is_busy = |reason| matches!(reason, Reason::Busy { .. });
-    let refusal = ask(&mut other, &request).await;
+    let refusal = ask_in_parts(&mut other, &request).await;
     assert!(
         matches!(&refusal, ServerMessage::Refused(it) if (it.session.0, it.expected.0) == (5, 6) && is_busy(it.reason)),
         "{refusal:?}"
     );
-    let refusal = ask(&mut other, &queries).await;
+    let refusal = ask_in_parts(&mut other, &queries).await;
     assert!(
         matches!(&refusal, ServerMessage::Unanswered(it) if (it.token, it.first.0) == (8, 9) && is_busy(it.reason)),
         "{refusal:?}"
@@ -379,6 +379,13 @@ async fn ask(client: &mut RawClient, bytes: &[u8]) -> ServerMessage {
         }
     })
     .await
+}
+
+/// The answer to the beginning of a frame, whose rest follows. One that has arrived whole would need no room among the incomplete ones.
+async fn ask_in_parts(client: &mut RawClient, frame: &[u8]) -> ServerMessage {
+    let answer = ask(client, &frame[..1_000]).await;
+    client.write(&frame[1_000..]).await;
+    answer
 }
 
 #[tokio::test]
