@@ -5,15 +5,17 @@
 //! the shortest latency of such a path has grown, it is drained, like those of BBR (draft-ietf-ccwg-bbr, ProbeRTT).
 //!
 //! A burst is over before a rate has been measured, and then that rate is the one of the load. So the limit is also at least what
-//! single round trips have shown (`Headroom`).
+//! single round trips have shown (`Headroom`). And a path that has suddenly become longer does not wait until its old length is forgotten (`Jump`).
 
 mod headroom;
+mod jump;
 
 use std::ops::RangeInclusive;
 
 use crate::config::Config;
 use crate::ids::Time;
 use headroom::Headroom;
+use jump::Jump;
 
 /// Slots that may be in flight however short the path is: one is written to disk while the next one travels.
 const IN_FLIGHT_MIN: u64 = 2;
@@ -29,12 +31,17 @@ const BYTES_MIN: usize = 64 << 10;
 const MEASURE_NS: u64 = 100_000_000;
 /// The highest rate and the shortest latency are forgotten after this time, so that a change of the path is noticed.
 const MEMORY_NS: u64 = 10_000_000_000;
+/// A latency that jumps by less than this part of the spare time still lets the limit grow.
+const JUMP_PART: u64 = 4;
 
 /// What a path has delivered lately, and how long that took.
 #[derive(Clone, Debug)]
 pub struct Flow {
     latency: ShortestLatency,
     headroom: Headroom,
+    jump: Jump,
+    /// Before this time, no other jump has the path drained.
+    jumps_from: Time,
     /// Bytes per second: the highest rate of the current period and of the previous one.
     rates: [Option<u64>; 2],
     period_began: Time,
@@ -54,6 +61,8 @@ impl Default for Flow {
         Flow {
             latency: ShortestLatency::default(),
             headroom: Headroom::default(),
+            jump: Jump::default(),
+            jumps_from: Time(0),
             rates: [None; 2],
             period_began: Time(0),
             bytes: 0,
@@ -92,6 +101,7 @@ impl Flow {
             // Draining a long path takes long, and is in vain if nothing waits there.
             self.draining_since = (rose && !had_room).then_some(now);
         }
+        self.follow_jump(now, latency_ns);
         // Until the path is empty, the horizon contains its queue.
         if !self.is_draining() {
             (self.headroom).delivered(now, bytes as u64, longest_ns, self.horizon_ns());
@@ -115,6 +125,26 @@ impl Flow {
         self.was_full = false;
         self.bytes = 0;
         self.measured_at = now;
+    }
+
+    fn follow_jump(&mut self, now: Time, latency_ns: u64) {
+        let shortest_ns = self.latency.shortest_ns();
+        let step_ns = shortest_ns.max(SPARE_NS) / JUMP_PART;
+        let Some(length_ns) = self.jump.observe(now, latency_ns, (shortest_ns, step_ns)) else {
+            return;
+        };
+        if self.was_full {
+            if now < self.jumps_from {
+                return;
+            }
+            // It may be a queue after all. Then the empty path shows a shorter latency again.
+            (self.draining_since, self.jumps_from) = (Some(now), now.plus(MEMORY_NS));
+        }
+        self.latency = ShortestLatency {
+            current_ns: Some(length_ns),
+            previous_ns: None,
+            since: now,
+        };
     }
 
     /// Nothing more is sent until something has been delivered.
@@ -297,6 +327,32 @@ mod tests {
             ms % 1_000
         });
         assert_eq!(round_trips.skip(1).max(), Some(1));
+    }
+
+    #[test]
+    fn a_path_that_has_become_longer_is_busy_again_within_a_dozen_round_trips() {
+        let mut flow = Flow::default();
+        flow.delivered(Time(0), 100, MS);
+        for round in 0..12 {
+            let is_empty = flow.is_draining();
+            let bytes = flow.window_bytes(if is_empty { VALUE_BYTES } else { 4 * MIB });
+            flow.note_full(Time(round * 80 * MS));
+            flow.delivered(Time((round + 1) * 80 * MS), bytes, 80 * MS);
+        }
+        assert_eq!(flow.window_bytes(4 * MIB), 4 * MIB);
+    }
+
+    #[test]
+    fn a_queue_that_looks_like_that_is_drained_once() {
+        let (mut flow, mut drains) = (Flow::default(), 0);
+        flow.delivered(Time(0), 100, MS);
+        for round in 0..100 {
+            drains += u32::from(flow.is_draining());
+            let latency_ns = if flow.is_draining() { MS } else { 50 * MS };
+            flow.note_full(Time(round * 50 * MS));
+            flow.delivered(Time((round + 1) * 50 * MS), VALUE_BYTES, latency_ns);
+        }
+        assert_eq!((drains, flow.shortest_latency_ns()), (1, MS));
     }
 
     #[test]

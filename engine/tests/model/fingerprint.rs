@@ -194,7 +194,7 @@ impl Cut {
                 "announced" | "succession" | "latency" | "keeps_up" | "own" => true,
                 "unacknowledged" | "unacknowledged_bytes" => true,
                 "appended_bytes" | "due_at_bytes" | "gathering" | "throttle" => true,
-                "silent_since" | "silence_ns" | "repeated_at" => true,
+                "jump" | "silent_since" | "silence_ns" | "repeated_at" => true,
                 "round_seen" => !self.rounds,
                 "known" | "behind_since" => !self.learns,
                 "by_leader" => self.leader_told_nothing,

@@ -120,7 +120,7 @@ fn a_long_batch_does_not_wait() {
 /// On a slow path, batches are short so that each arrives soon.
 #[test]
 fn a_batch_that_is_full_waits_for_no_burst() {
-    let mut load = Load::steady(BYTES, 20 * MS);
+    let mut load = Load::steady(BYTES, 40 * MS);
     assert_ne!([1, 2, 3].map(|client| load.send(client, BYTES)), [0; 3]);
 }
 

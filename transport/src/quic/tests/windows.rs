@@ -121,3 +121,12 @@ fn losses_in_a_row_are_no_black_hole_if_a_later_packet_of_their_size_has_arrived
     bottleneck.run(100);
     assert_eq!(bottleneck.mtu(), LINK.packet_bytes);
 }
+
+#[test]
+fn a_route_that_has_become_longer_is_soon_used_again() {
+    let mut bottleneck = Bottleneck::new(LINK, 1);
+    (0..1_000).for_each(|_| bottleneck.trickle());
+    bottleneck.link.round_trip_ns = 100 * MS;
+    let [_, outcome] = [2_000; 2].map(|ms| bottleneck.saturate(ms));
+    assert!(outcome.used > 0.9, "{outcome:?}");
+}
