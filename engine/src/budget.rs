@@ -9,6 +9,7 @@ use crate::config::{
     Config, FETCHES_PER_TURN_MAX, Limits, SNAPSHOT_PARTS_AHEAD, unsynced_with_promises_max,
 };
 use crate::message::{MEMORY_PER_BYTE_MAX, SNAPSHOT_PART_BYTES_MAX, Value};
+use crate::output::Outgoing;
 use crate::paxos::cache::CACHE_SLOTS_MAX;
 use crate::paxos::fetches::FETCH_SLOTS_MAX;
 use crate::queries::{QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES, QUERY_QUEUES_BYTES_MAX};
@@ -21,6 +22,8 @@ use crate::wire::client::LENGTH_BYTES;
 const SESSION_BYTES: usize = 3_400;
 /// Bytes of one slot's entry in memory, excluding its value.
 const SLOT_BYTES: usize = 80;
+/// Bytes of a slot that is on its way to one peer: the leader's note of it, and its message.
+const PEER_SLOT_BYTES: usize = 32 + size_of::<Outgoing>();
 /// A buffer that grows has up to this many times the room that it needs.
 const GROWTH: usize = 2;
 
@@ -56,6 +59,7 @@ fn countable(mut config: Config) -> Config {
 fn of_values(config: &Config) -> Lines {
     let (limits, ahead) = (&config.limits, config.accept_ahead_bytes_max());
     let slots = (CACHE_SLOTS_MAX + config.accept_ahead_slots_max()) as usize;
+    let sent = config.peers.len() * config.peer_slots_max();
     let unsynced = unsynced_with_promises_max(limits.unsynced_bytes_max);
     let list = FETCH_SLOTS_MAX as usize * size_of::<Value>();
     let answer = list + limits.fetch_bytes_max + limits.batch_bytes_max;
@@ -73,7 +77,10 @@ fn of_values(config: &Config) -> Lines {
         ),
         ("checked_values", MEMORY_PER_BYTE_MAX * CHECKED_BYTES_MAX),
         ("unsynced_bytes_max", MEMORY_PER_BYTE_MAX * unsynced),
-        ("slot_entries", slots * SLOT_BYTES),
+        (
+            "slot_entries",
+            slots * SLOT_BYTES + GROWTH * sent * PEER_SLOT_BYTES,
+        ),
         ("promises", config.peers.len() * ahead),
         ("fetches_waiting", answers),
         ("fetches_under_way", limits.fetches_max * answer),

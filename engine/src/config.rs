@@ -232,6 +232,13 @@ impl Config {
         2 * self.limits.window_slots_max + 2
     }
 
+    /// Slots that may be sent to one peer and not yet acknowledged. A far peer needs many more than the leader has open, since a near
+    /// quorum keeps choosing while they travel. Their records take only a small part of what may wait for its disk.
+    pub fn peer_slots_max(&self) -> usize {
+        let records = self.limits.unsynced_bytes_max / 8 / UNSYNCED_RECORD_BYTES;
+        (records.min(PEER_SLOTS_MAX)).max(self.limits.window_slots_max as usize)
+    }
+
     /// Bytes of records that may wait in the WAL: the limit on unsynced bytes, one batch beyond it, promises, and
     /// everything that a new leader proposes again at once, which is at most what the promises list, in the largest possible
     /// cluster. The leader's own promise is durable by then, and with it everything written before.
@@ -263,6 +270,9 @@ const PROMISES_FRACTION: usize = 64;
 pub fn unsynced_with_promises_max(unsynced_bytes_max: usize) -> usize {
     unsynced_bytes_max + (unsynced_bytes_max / PROMISES_FRACTION).max(UNSYNCED_RECORD_BYTES)
 }
+
+/// Enough for 40,000 slots a second with a round trip of 200 ms. One turn may have to send all of them.
+const PEER_SLOTS_MAX: usize = 8_192;
 
 /// Memory used by an unsynced record in addition to its value: its entries in the engine, in the WAL, among the held
 /// replies and among the slots.

@@ -170,7 +170,9 @@ fn a_proposal_goes_to_the_peers_that_have_everything_before_it() {
 fn acknowledgements_make_a_value_chosen_and_room_for_the_peer_that_sent_them() {
     let mut config = config();
     config.limits.peer_bytes_max = 10;
-    config.limits.window_slots_max = 4;
+    config.limits.window_slots_max = 2;
+    config.limits.unsynced_bytes_max = 8 << 10;
+    assert_eq!(config.peer_slots_max(), 4);
     let mut leader = leader(&config);
     let both = ReplicaSet::first(3).without(ReplicaId(1));
     let propose = |leader: &mut Leader, bytes| leader.propose(Time(0), bytes, &config).1;

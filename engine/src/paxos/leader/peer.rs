@@ -53,7 +53,7 @@ impl Peer {
     pub fn has_room(&self, config: &Config) -> bool {
         !self.disk_is_behind
             && !self.is_full(config)
-            && (self.unacknowledged.len() as u64) < config.limits.window_slots_max
+            && self.unacknowledged.len() < config.peer_slots_max()
     }
 
     /// Whether its next slot has to wait, so that it gets several at once.

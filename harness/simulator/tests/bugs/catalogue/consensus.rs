@@ -400,7 +400,7 @@ pub const BUGS: &[Bug] = &[
         &[edit(
             "engine/src/paxos/leader/peer.rs",
             "«!self.disk_is_behind && !self.is_full(config) \
-             && (self.unacknowledged.len() as u64) < config.limits.window_slots_max»",
+             && self.unacknowledged.len() < config.peer_slots_max()»",
             "true",
         )],
     ),
