@@ -8,6 +8,7 @@ mod held;
 mod members;
 mod queries;
 mod report;
+mod round_trips;
 mod sessions;
 mod snapshots;
 mod stages;
@@ -73,6 +74,8 @@ pub struct Driver<W, N, M, S = NoSnapshots> {
     serving: bool,
     /// When the last turn began.
     turned_at: Option<Time>,
+    /// When to ask the network for its round trips again.
+    round_trips_at: Time,
     status: StatusQueue,
     comparison: Comparison,
     announced: Announced,
@@ -136,6 +139,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             read_back: None,
             serving: false,
             turned_at: None,
+            round_trips_at: Time::default(),
             status: StatusQueue::default(),
             comparison,
             announced,
@@ -165,6 +169,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.before = self.done();
         self.counters.messages += arrivals.len() as u64;
         self.note_sleep(now);
+        self.take_round_trips(now);
         self.take_from_store(now);
         ended(Stage::Store);
         // A leader that has slept through its own write counts it first, or the first follower to answer would not seem to be enough.

@@ -25,6 +25,7 @@ pub mod persist;
 pub mod read_index;
 pub mod repair;
 pub mod retention;
+pub mod round_trips;
 pub mod slots;
 pub mod tenure;
 pub mod thrift;

@@ -152,6 +152,7 @@ impl Replica {
             Input::HandOver(to) => self.begin_handover(now, to),
             Input::PeerGone(peer) => self.on_peer_gone(now, peer, out),
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
+            Input::RoundTrip { peer, time_ns } => self.on_round_trip(peer, time_ns),
             Input::Paused { gap_ns } => self.on_pause(gap_ns),
             Input::Deadline => self.on_deadline(now, out),
         }
@@ -165,6 +166,13 @@ impl Replica {
         self.election.on_pause(gap_ns);
         if let Role::Leader(leader) = &mut self.role {
             leader.on_pause(gap_ns);
+        }
+    }
+
+    fn on_round_trip(&mut self, peer: ReplicaId, time_ns: u64) {
+        self.election.round_trips.set(peer, time_ns);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.follow_round_trips(&self.election.round_trips);
         }
     }
 

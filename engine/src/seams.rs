@@ -219,6 +219,11 @@ pub trait Network {
         Vec::new()
     }
 
+    /// The shortest round trip to a connected peer, in nanoseconds. Without it, all peers count as equally near.
+    fn round_trip_ns(&self, _peer: ReplicaId) -> Option<u64> {
+        None
+    }
+
     /// Sends what has been collected for peers without waiting for the end of the turn, if that is possible. Their part of the
     /// work on a slot takes longest, and so it runs beside what this replica writes and applies.
     fn flush_peers(&mut self) {}

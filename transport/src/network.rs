@@ -160,6 +160,10 @@ impl Network for QuicNetwork {
         members::addresses(of, later, &self.peers, caller)
     }
 
+    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
+        Some(self.mesh.link(peer)?.stats()?.path.min_rtt.as_nanos() as u64)
+    }
+
     fn flush(&mut self) {
         for queue in self.dirty.drain(..) {
             queue.flush();

@@ -347,3 +347,12 @@ async fn misconfiguration_is_named() {
     let error = crate::common::start(tiny).err().expect("QUIC needs 1200");
     assert!(error.to_string().contains("mtu_max is 900"), "{error}");
 }
+
+#[tokio::test]
+async fn only_a_connected_peer_has_a_round_trip() {
+    let cluster = Cluster::new(3);
+    let ((one, _inbox), _two) = (cluster.start(1), cluster.start(2));
+    linked(&one, 1).await;
+    assert!(one.round_trip_ns(ReplicaId(2)) > Some(0));
+    assert_eq!([3, 9].map(|id| one.round_trip_ns(ReplicaId(id))), [None; 2]);
+}

@@ -8,9 +8,12 @@
 //! A report that the leader's process has ended only shortens the silence after which it is given up, to a little more
 //! than the interval at which a leader is heard. So a false report deposes nobody who is at work.
 
+mod sources;
+
 use crate::config::Config;
 use crate::ids::{Ballot, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Heartbeat, HeartbeatRole};
+use crate::paxos::round_trips::RoundTrips;
 use crate::random::SplitMix64;
 
 /// Each failed candidacy in a row doubles the random back-off, up to this power of two.
@@ -30,6 +33,7 @@ const GONE_JITTER_SHARE: u64 = 16;
 #[derive(Clone, Debug)]
 pub struct Election {
     heard: [Option<LastHeartbeat>; REPLICAS_MAX as usize + 1],
+    pub round_trips: RoundTrips,
     /// The ballot of the leader heard last, and when it was heard.
     leader: Option<(Ballot, Time)>,
     /// Whether that time was already extended once because this replica was suspended.
@@ -76,6 +80,7 @@ impl Election {
         let campaign_at = now.plus(random.below(config.timers.election_jitter_ns));
         Election {
             heard: [const { None }; REPLICAS_MAX as usize + 1],
+            round_trips: RoundTrips::default(),
             leader: None,
             leader_is_excused: false,
             heartbeat_sent_at: now,
@@ -376,72 +381,6 @@ impl Election {
         self.heartbeat_sent_at = now;
         self.heartbeat_at = now.plus(config.timers.heartbeat_ns);
         self.last_role = Some(role);
-    }
-
-    /// The highest slot that any replica heard reports as chosen.
-    pub fn highest_commit_index(&self, now: Time, config: &Config) -> Slot {
-        let heard = self.fresh(now, config);
-        let held = heard.map(|(_, heartbeat)| heartbeat.commit_index);
-        held.max().unwrap_or(Slot::ZERO)
-    }
-
-    /// A replica that holds chosen slots above `commit_index`, preferably all of them up to `through`, and preferably
-    /// not the leader, which has other work.
-    pub fn best_source(
-        &self,
-        now: Time,
-        config: &Config,
-        commit_index: Slot,
-        through: Slot,
-        except: Option<ReplicaId>,
-    ) -> Option<ReplicaId> {
-        self.fresh(now, config)
-            .filter(|(replica, heartbeat)| {
-                Some(*replica) != except
-                    && heartbeat.commit_index > commit_index
-                    && heartbeat.trim_floor <= commit_index.next()
-            })
-            // Asking a replica that has ended or does not hear this one would cost a timeout.
-            .max_by_key(|(replica, heartbeat)| {
-                (
-                    !self.gone.contains(*replica),
-                    heartbeat.heard_from.contains(config.replica),
-                    heartbeat.commit_index >= through,
-                    heartbeat.role != HeartbeatRole::Leader,
-                    heartbeat.commit_index,
-                )
-            })
-            .map(|(replica, _)| replica)
-    }
-
-    /// Whether `peer` reports that it hears this replica, so that it can answer.
-    pub fn is_heard_by(&self, now: Time, config: &Config, peer: ReplicaId) -> bool {
-        self.fresh(now, config).any(|(replica, heartbeat)| {
-            replica == peer && heartbeat.heard_from.contains(config.replica)
-        })
-    }
-
-    /// A replica that holds more, but not every slot after `commit_index`: it has a snapshot of the rest. Preferably
-    /// not the leader, which has other work.
-    pub fn snapshot_source(
-        &self,
-        now: Time,
-        config: &Config,
-        commit_index: Slot,
-        except: Option<ReplicaId>,
-    ) -> Option<ReplicaId> {
-        self.fresh(now, config)
-            .filter(|(replica, heartbeat)| {
-                Some(*replica) != except && heartbeat.trim_floor > commit_index.next()
-            })
-            .max_by_key(|(_, heartbeat)| {
-                (
-                    heartbeat.heard_from.contains(config.replica),
-                    heartbeat.role != HeartbeatRole::Leader,
-                    heartbeat.trim_floor,
-                )
-            })
-            .map(|(replica, _)| replica)
     }
 
     /// When the next event here is due. A leader or candidate does not wait for a candidacy.

@@ -15,6 +15,7 @@ use crate::paxos::gathering::Gathering;
 use crate::paxos::handover::{Handover, YIELD_AFTER_NS};
 use crate::paxos::held::HeldByAll;
 use crate::paxos::linger::Linger;
+use crate::paxos::round_trips::RoundTrips;
 use crate::paxos::slots::Slots;
 use crate::paxos::thrift::{ReleaseTime, Thrift};
 use crate::paxos::throttle::Throttle;
@@ -195,6 +196,12 @@ impl Leader {
         }
         if let Some(thrift) = &mut self.thrift {
             thrift.on_new_voters();
+        }
+    }
+
+    pub fn follow_round_trips(&mut self, round_trips: &RoundTrips) {
+        for peer in &mut self.peers {
+            peer.round_trip_ns = round_trips.ns(peer.replica);
         }
     }
 

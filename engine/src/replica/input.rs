@@ -73,6 +73,13 @@ pub enum Input {
     PeerGone(ReplicaId),
     /// Messages to or from this peer may have been lost, and its link takes them again.
     LinkReady(ReplicaId),
+    /// The network has measured the path to a peer.
+    RoundTrip {
+        /// The peer.
+        peer: ReplicaId,
+        /// The shortest round trip, in nanoseconds.
+        time_ns: u64,
+    },
     /// This process was suspended until now.
     Paused {
         /// For how many nanoseconds.

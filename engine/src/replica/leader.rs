@@ -171,6 +171,7 @@ impl Replica {
                 leader.stream_from(now, replica, commit_index.next());
             }
         }
+        leader.follow_round_trips(&self.election.round_trips);
         leader.recovered = values.into();
         let ballot = leader.ballot;
         self.role = Role::Leader(leader);

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use synod_engine::ids::ReplicaId;
+use synod_engine::paxos::round_trips::RoundTrips;
 use synod_engine::wire::Lane;
 
 use crate::faults::{Fault, Strikes};
@@ -176,6 +177,16 @@ impl Links {
     /// Multiplies the delays in one direction by `slowness + 1`.
     pub fn slow(&mut self, from: ReplicaId, to: ReplicaId, slowness: u64) {
         self.link(from, to).slowness = slowness;
+    }
+
+    /// The shortest ones that this replica could measure at present.
+    pub fn round_trips(&mut self, from: ReplicaId) -> RoundTrips {
+        let mut round_trips = RoundTrips::default();
+        for to in (1..=self.replicas as u8).map(ReplicaId) {
+            let slowness = self.link(from, to).slowness + self.link(to, from).slowness;
+            round_trips.set(to, (2 + slowness) * self.plan.delay_min_ns);
+        }
+        round_trips
     }
 
     pub fn clog(&mut self, from: ReplicaId, to: ReplicaId, until: u64) {

@@ -1,12 +1,13 @@
 //! The network as seen by a replica. It keeps everything sent during a turn for the simulation.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
 
 use synod_engine::ids::{ClientId, ReplicaId};
 use synod_engine::metrics::Report;
+use synod_engine::paxos::round_trips::RoundTrips;
 use synod_engine::random::SplitMix64;
 use synod_engine::seams::Network;
 use synod_engine::wire::{FRAME_PREFIX_BYTES, Frame, Lane};
@@ -15,6 +16,7 @@ use synod_engine::wire::{FRAME_PREFIX_BYTES, Frame, Lane};
 #[derive(Clone, Default)]
 pub struct Outbox {
     sent: Rc<RefCell<Sent>>,
+    pub round_trips: Rc<Cell<RoundTrips>>,
     turns: u64,
     /// For how many turns at a time a client seems to have a backlog of replies, which is so in a quarter of them. Real ones are too short.
     backlog_turns: Option<u64>,
@@ -91,6 +93,10 @@ impl Network for Outbox {
     fn has_reply_backlog(&self, client: ClientId) -> bool {
         self.backlog_turns
             .is_some_and(|turns| self.turns / turns % 4 == client.0 % 4)
+    }
+
+    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
+        Some(self.round_trips.get().ns(peer)).filter(|ns| *ns > 0)
     }
 
     fn flush(&mut self) {

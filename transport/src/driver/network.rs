@@ -307,6 +307,10 @@ impl Network for DirectNetwork {
         })
     }
 
+    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
+        self.endpoint.round_trip_ns(peer)
+    }
+
     fn flush_peers(&mut self) {
         self.transmit_all();
     }

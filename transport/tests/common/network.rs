@@ -155,6 +155,13 @@ impl Network for QuicNetwork {
         }
     }
 
+    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
+        match self {
+            QuicNetwork::Tasks(network) => network.round_trip_ns(peer),
+            QuicNetwork::Loop(turning) => turning.get(|network| network.round_trip_ns(peer)),
+        }
+    }
+
     fn flush(&mut self) {
         match self {
             QuicNetwork::Tasks(network) => network.flush(),

@@ -23,6 +23,8 @@ pub struct Peer {
     unacknowledged: VecDeque<Sent>,
     unacknowledged_bytes: usize,
     pub flow: Flow,
+    /// That of the network, or zero.
+    pub round_trip_ns: u64,
     pub patience: Patience,
     /// The slot that its last heartbeat reported as received, and since when that has not changed.
     pub received: Slot,
@@ -90,7 +92,8 @@ impl Peer {
             self.unacknowledged.pop_front();
             self.unacknowledged_bytes -= sent.bytes;
             self.stuck_since = now;
-            let latency_ns = now.since(sent.at);
+            // What the peer has fetched meanwhile seems to have arrived sooner than anything can.
+            let latency_ns = now.since(sent.at).max(self.round_trip_ns);
             self.patience.latency_ns = latency_ns;
             self.patience.expected_ns = sent.expected_ns;
             self.flow.delivered(now, sent.bytes, latency_ns);

@@ -425,6 +425,7 @@ impl<S: Seams> World<S> {
         } else {
             &mut member.inbox
         };
+        running.outbox.round_trips.set(self.links.round_trips(at));
         let outcome = running.driver.turn(local, inbox);
         let divergence = running.driver.take_divergence();
         match outcome {

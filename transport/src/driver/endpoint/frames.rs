@@ -34,6 +34,12 @@ impl Endpoint {
         }
     }
 
+    /// The shortest round trip to a connected peer.
+    pub fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
+        let connection = self.connections.get(self.links.connection(peer)?)?;
+        Some(connection.quic.round_trip_min()?.as_nanos() as u64)
+    }
+
     /// Where a connected peer is.
     pub fn remote_address(&self, peer: ReplicaId) -> Option<SocketAddr> {
         let connection = self.connections.get(self.links.connection(peer)?)?;

@@ -1,0 +1,79 @@
+//! Whom a replica asks for what it lacks. A near peer is preferred, and then one that does not lead, since the leader has other work.
+
+use super::Election;
+use crate::config::Config;
+use crate::ids::{ReplicaId, Slot, Time};
+use crate::message::HeartbeatRole;
+
+impl Election {
+    /// The highest slot that any replica heard reports as chosen.
+    pub fn highest_commit_index(&self, now: Time, config: &Config) -> Slot {
+        let heard = self.fresh(now, config);
+        let held = heard.map(|(_, heartbeat)| heartbeat.commit_index);
+        held.max().unwrap_or(Slot::ZERO)
+    }
+
+    /// A replica that holds chosen slots above `commit_index`, preferably all of them up to `through`.
+    pub fn best_source(
+        &self,
+        now: Time,
+        config: &Config,
+        commit_index: Slot,
+        through: Slot,
+        except: Option<ReplicaId>,
+    ) -> Option<ReplicaId> {
+        self.fresh(now, config)
+            .filter(|(replica, heartbeat)| {
+                Some(*replica) != except
+                    && heartbeat.commit_index > commit_index
+                    && heartbeat.trim_floor <= commit_index.next()
+            })
+            // Asking a replica that has ended or does not hear this one would cost a timeout.
+            .max_by_key(|(replica, heartbeat)| {
+                (
+                    !self.gone.contains(*replica),
+                    heartbeat.heard_from.contains(config.replica),
+                    heartbeat.commit_index >= through,
+                    self.is_near(now, config, *replica),
+                    heartbeat.role != HeartbeatRole::Leader,
+                    heartbeat.commit_index,
+                )
+            })
+            .map(|(replica, _)| replica)
+    }
+
+    /// Whether `peer` reports that it hears this replica, so that it can answer.
+    pub fn is_heard_by(&self, now: Time, config: &Config, peer: ReplicaId) -> bool {
+        self.fresh(now, config).any(|(replica, heartbeat)| {
+            replica == peer && heartbeat.heard_from.contains(config.replica)
+        })
+    }
+
+    /// A replica that holds more, but not every slot after `commit_index`: it has a snapshot of the rest.
+    pub fn snapshot_source(
+        &self,
+        now: Time,
+        config: &Config,
+        commit_index: Slot,
+        except: Option<ReplicaId>,
+    ) -> Option<ReplicaId> {
+        self.fresh(now, config)
+            .filter(|(replica, heartbeat)| {
+                Some(*replica) != except && heartbeat.trim_floor > commit_index.next()
+            })
+            .max_by_key(|(replica, heartbeat)| {
+                (
+                    heartbeat.heard_from.contains(config.replica),
+                    self.is_near(now, config, *replica),
+                    heartbeat.role != HeartbeatRole::Leader,
+                    heartbeat.trim_floor,
+                )
+            })
+            .map(|(replica, _)| replica)
+    }
+
+    fn is_near(&self, now: Time, config: &Config, peer: ReplicaId) -> bool {
+        let present = self.present(now, config).map(|(replica, _)| replica);
+        self.round_trips.is_near(peer, present)
+    }
+}
