@@ -26,6 +26,7 @@ pub mod read_index;
 pub mod repair;
 pub mod retention;
 pub mod round_trips;
+pub mod slot_rate;
 pub mod slots;
 pub mod tenure;
 pub mod thrift;

@@ -392,13 +392,14 @@ impl Replica {
     }
 
     fn on_deadline(&mut self, now: Time, out: &mut Output) {
-        match &self.role {
+        match &mut self.role {
             Role::Follower => {
                 self.catch_up(now, self.config.timers.retransmit_ns, out);
                 self.campaign_if_due(now, out);
             }
             Role::Candidate(_) => self.on_candidate_deadline(now, out),
             Role::Leader(leader) => {
+                leader.slot_rate.observe(now, self.slots.commit_index());
                 let established = leader.established(self.slots.commit_index());
                 let waiting_ns = if established {
                     leader.stuck_ns(now)

@@ -294,12 +294,17 @@ impl Election {
     }
 
     /// The number of other replicas that follow closely and whose disks are almost idle.
-    pub fn count_keeping_up(&self, now: Time, config: &Config, commit_index: Slot) -> usize {
+    pub fn count_keeping_up(
+        &self,
+        now: Time,
+        config: &Config,
+        expected: impl Fn(ReplicaId) -> Slot,
+    ) -> usize {
         self.fresh(now, config)
             .filter(|(replica, heartbeat)| {
                 config.voters.contains(*replica)
                     && heartbeat.role == HeartbeatRole::Follower
-                    && keeps_up(heartbeat, config, commit_index)
+                    && keeps_up(heartbeat, config, expected(*replica))
             })
             .count()
     }
@@ -416,12 +421,11 @@ fn knows_leader(role: HeartbeatRole) -> bool {
     }
 }
 
-/// Whether a replica follows closely and its disk is almost idle.
-pub(super) fn keeps_up(heartbeat: &Heartbeat, config: &Config, commit_index: Slot) -> bool {
+/// Whether a replica is about as far as `expected`, and its disk is almost idle.
+pub(super) fn keeps_up(heartbeat: &Heartbeat, config: &Config, expected: Slot) -> bool {
     let owed_max = config.limits.unsynced_bytes_max as u64 / KEEPING_UP_SHARE;
     let lag_max = 2 * config.limits.window_slots_max;
-    u64::from(heartbeat.unsynced_bytes) <= owed_max
-        && heartbeat.received.0 + lag_max >= commit_index.0
+    u64::from(heartbeat.unsynced_bytes) <= owed_max && heartbeat.received.0 + lag_max >= expected.0
 }
 
 /// A live leader is heard at least this often: at every heartbeat, which may be a little late.

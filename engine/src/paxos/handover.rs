@@ -49,7 +49,7 @@ impl Handover {
     }
 }
 
-/// Whether nothing waits for the disk of `peer`, so that it works. Leadership is not worth an interruption every few seconds.
+/// Whether nothing waits for the disk of `peer`, so that it works.
 pub fn owes_nothing(peer: ReplicaId, election: &Election, now: Time, config: &Config) -> bool {
     let mut present = election.present(now, config);
     present.any(|(replica, heartbeat)| replica == peer && heartbeat.unsynced_bytes == 0)
@@ -73,7 +73,7 @@ pub fn suits(
     election: &Election,
     now: Time,
     config: &Config,
-    (ballot, commit_index): (Ballot, Slot),
+    (ballot, expected): (Ballot, Slot),
 ) -> Result<(), TransferRefusal> {
     let mut present = election.present(now, config);
     let heard = present.find(|(replica, _)| *replica == peer);
@@ -84,7 +84,7 @@ pub fn suits(
         return Err(TransferRefusal::Unreachable);
     }
     let follows = heartbeat.role == HeartbeatRole::Follower && heartbeat.ballot == ballot;
-    if follows && keeps_up(heartbeat, config, commit_index) {
+    if follows && keeps_up(heartbeat, config, expected) {
         Ok(())
     } else {
         Err(TransferRefusal::Behind)

@@ -16,6 +16,7 @@ use crate::paxos::handover::{Handover, YIELD_AFTER_NS};
 use crate::paxos::held::HeldByAll;
 use crate::paxos::linger::Linger;
 use crate::paxos::round_trips::RoundTrips;
+use crate::paxos::slot_rate::SlotRate;
 use crate::paxos::slots::Slots;
 use crate::paxos::thrift::{ReleaseTime, Thrift};
 use crate::paxos::throttle::Throttle;
@@ -50,6 +51,7 @@ pub struct Leader {
     thrift: Option<Thrift>,
     /// When something was last chosen, or when this leadership began.
     progress_at: Time,
+    pub slot_rate: SlotRate,
     pub gathering: Gathering,
     pub linger: Linger,
     pub throttle: Throttle,
@@ -85,6 +87,7 @@ impl Leader {
             flow: Flow::default(),
             thrift: Thrift::new(&config.timers, now),
             progress_at: now,
+            slot_rate: SlotRate::new(now, next.previous()),
             gathering: Gathering::new(&config.timers),
             linger: Linger::default(),
             throttle: Throttle::default(),

@@ -27,8 +27,8 @@ impl Replica {
         if leader.handover.is_some() {
             return Err(TransferRefusal::UnderWay);
         }
-        let place = (leader.ballot, commit_index);
-        let suits = |peer| suits(peer, &self.election, now, &self.config, place);
+        let place = |peer| (leader.ballot, self.expected_of(peer, 1));
+        let suits = |peer| suits(peer, &self.election, now, &self.config, place(peer));
         match to {
             Some(to) if to == self.config.replica => Err(TransferRefusal::Leads),
             Some(to) if !self.voting_peers().contains(to) => Err(TransferRefusal::Unknown),
@@ -123,9 +123,12 @@ impl Replica {
             }
         } else if now >= leader.yields_at
             && let Some(preferred) = self.config.preferred_leader
-            && owes_nothing(preferred, &self.election, now, &self.config)
         {
-            self.begin_handover(now, preferred);
+            // A disk that hangs is not worth an interruption every few seconds. One that is busy may never be idle.
+            let is_prompt = leader.acknowledged_by(preferred) >= self.expected_of(preferred, 1);
+            if is_prompt || owes_nothing(preferred, &self.election, now, &self.config) {
+                self.begin_handover(now, preferred);
+            }
         }
     }
 

@@ -390,11 +390,19 @@ impl Replica {
 
     /// Whether the others could choose values without this replica's disk, and are idle.
     fn others_keep_up(&self, now: Time) -> bool {
-        let commit_index = self.slots.commit_index();
-        let quick = self
-            .election
-            .count_keeping_up(now, &self.config, commit_index);
+        let expected = |peer| self.expected_of(peer, 1);
+        let quick = self.election.count_keeping_up(now, &self.config, expected);
         quick >= usize::from(self.config.quorums.accept)
+    }
+
+    /// How far a peer that keeps up is known to be, if that news takes so many `exchanges`: a round trip and a heartbeat each.
+    pub(super) fn expected_of(&self, peer: ReplicaId, exchanges: u64) -> Slot {
+        let commit_index = self.slots.commit_index();
+        let Role::Leader(leader) = &self.role else {
+            return commit_index;
+        };
+        let exchange_ns = self.election.round_trips.ns(peer) + self.config.timers.heartbeat_ns;
+        (leader.slot_rate).earlier(commit_index, exchanges * exchange_ns)
     }
 
     /// Steps down in favour of any other replica that can lead.

@@ -135,7 +135,9 @@ impl Replica {
             return Err(VoterRefusal::HasVoted(replica));
         }
         let slots = self.slots.commit_index().0.saturating_sub(heard.held.0);
-        if slots > config.limits.window_slots_max {
+        // It hears of slots and asks for them, and then it is heard to have them until it has the next ones.
+        let expected = self.expected_of(replica, 3);
+        if expected.0.saturating_sub(heard.held.0) > config.limits.window_slots_max {
             return Err(VoterRefusal::Behind { replica, slots });
         }
         let mut unheard = config

@@ -9,7 +9,7 @@
 //! - the commit latency (the window is the minimum of two slots with all of them being zero);
 //! - the bytes of log until the next snapshot, those that a batch waits for, and whether peers keep up, which decides between two sizes
 //!   of the cache: a history has a few hundred bytes, far below any of these;
-//! - the throttle, which only delays batches;
+//! - the throttle, which only delays batches, and the rate of slots, which only excuses a lag of hundreds;
 //! - whether a gap was reported, since the report is lost and the network repeats every Accept anyway;
 //! - record numbers, but for their distance from what is durable;
 //! - the highest round seen, in a replica that never stands;
@@ -194,7 +194,7 @@ impl Cut {
                 "announced" | "succession" | "latency" | "keeps_up" | "own" => true,
                 "unacknowledged" | "unacknowledged_bytes" => true,
                 "appended_bytes" | "due_at_bytes" | "gathering" | "throttle" => true,
-                "jump" | "silent_since" | "silence_ns" | "repeated_at" => true,
+                "jump" | "slot_rate" | "silent_since" | "silence_ns" | "repeated_at" => true,
                 "round_seen" => !self.rounds,
                 "known" | "behind_since" => !self.learns,
                 "by_leader" => self.leader_told_nothing,

@@ -13,7 +13,7 @@ use synod_engine::replica::{Input, VoterRefusal};
 use synod_engine::wire::client::VoterRequest;
 
 use super::one::{
-    One, accept, accepted, config, heartbeat, prepare, promise, request, set, to, value,
+    MS, One, accept, accepted, config, heartbeat, prepare, promise, request, set, to, value,
 };
 use super::readmission::{NEW, OLD, learn, readmission};
 use super::{ballot, one::ME};
@@ -152,6 +152,27 @@ fn who_lags_behind_is_added_later() {
     assert_eq!(ask(&one, VoterRequest::Add(FOUR)), Err(refusal));
     one.receive(4, joining(2));
     assert_eq!(ask(&one, VoterRequest::Add(FOUR)), Ok(add(4)));
+}
+
+#[test]
+fn a_far_replica_may_lag_by_what_is_chosen_in_its_round_trips() {
+    let (mut one, ballot) = One::established(config(3));
+    for slot in 2..=2_000 {
+        one.now += MS / 10;
+        one.hear_all();
+        one.tick();
+        one.step(Input::Entry(Entry::Commands(request(1))));
+        one.receive(2, accepted(ballot, slot));
+    }
+    one.receive(4, joining(1));
+    let is_added = [MS, 50 * MS].map(|time_ns| {
+        one.step(Input::RoundTrip {
+            peer: FOUR,
+            time_ns,
+        });
+        ask(&one, VoterRequest::Add(FOUR)).is_ok()
+    });
+    assert_eq!(is_added, [false, true]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod scenario;
 
 mod cluster;
 mod determinism;
+mod far_replicas;
 mod full_load;
 mod gone_leaders;
 mod grey_leaders;

@@ -1,0 +1,134 @@
+//! Two replicas are close together and choose thousands of slots in a second, and the third is far away.
+
+use synod_engine::ids::ReplicaId;
+use synod_engine::metrics;
+use synod_simulator::checker::Violation;
+use synod_simulator::swarm::{ClientPlan, Plan};
+use synod_simulator::world::World;
+
+use crate::scenario::*;
+
+const ROUND_TRIP_MS: u64 = 120;
+const FAR: ReplicaId = ReplicaId(3);
+
+/// With the default windows.
+fn plan(seed: u64) -> Plan {
+    let mut plan = Plan::calm(3, seed);
+    plan.links.jitter_ns = 0;
+    plan.limits.unsynced_bytes_max = 16 << 20;
+    plan.limits.window_bytes_max = 4 << 20;
+    plan.limits.peer_bytes_max = 4 << 20;
+    plan.limits.cache_bytes_max = 4 << 20;
+    plan
+}
+
+/// The clients don't wait for their replies.
+fn busy(plan: Plan) -> World {
+    let mut world = World::new(plan);
+    for index in 0..4 {
+        world.add_client(ClientPlan {
+            window: 500,
+            run: 1,
+            value_bytes: 30,
+            keys: 1_000,
+            think_ns: MS / 2,
+            retry_after_ns: 2_000 * MS,
+        });
+        world.clients[index].left = u64::MAX / 2;
+    }
+    world
+}
+
+/// A cluster that has been at work for a while, and the follower beside its leader.
+fn at_work(plan: Plan) -> Result<(World, ReplicaId), Violation> {
+    let slowness = ROUND_TRIP_MS * MS / 2 / plan.links.delay_min_ns - 1;
+    let mut world = busy(plan);
+    for near in followers(&world, FAR) {
+        world.links.slow(FAR, near, slowness);
+        world.links.slow(near, FAR, slowness);
+    }
+    let leader = leader(&mut world)?;
+    assert_ne!(leader, FAR);
+    world.run_ms(2_000)?;
+    let near = followers(&world, leader)[0];
+    Ok((world, near))
+}
+
+fn operations_within(world: &mut World, ms: u64) -> Result<u64, Violation> {
+    let before = world.operations;
+    world.run_ms(ms)?;
+    Ok(world.operations - before)
+}
+
+/// How long a replica needs for what is chosen by now.
+fn lag_ms(world: &mut World, replica: ReplicaId) -> Result<u64, Violation> {
+    let (since, chosen) = (world.now, world.committed_through());
+    world.run_until(10_000, "catching up", |world| {
+        let driver = world.driver(replica);
+        driver.is_some_and(|driver| driver.state().applied() >= chosen)
+    })?;
+    Ok((world.now - since) / MS)
+}
+
+#[test]
+fn a_far_replica_keeps_up_and_takes_the_place_of_the_near_one() {
+    with_seeds(1, |seed| {
+        let (mut world, near) = at_work(plan(seed))?;
+        let usual = operations_within(&mut world, 500)?;
+        let lag_ms = lag_ms(&mut world, FAR)?;
+        assert!(lag_ms < ROUND_TRIP_MS, "{lag_ms} ms");
+        world.crash(near);
+        world.run_ms(1_500)?;
+        let later = operations_within(&mut world, 500)?;
+        assert!(later > usual * 8 / 10, "{later} after {usual}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_far_replica_returns_from_fetching_to_its_stream() {
+    with_seeds(1, |seed| {
+        let mut plan = plan(seed);
+        plan.limits.cache_bytes_max = 256 << 10;
+        plan.limits.fetch_bytes_max = 1 << 20;
+        let (mut world, _) = at_work(plan)?;
+        world.crash(FAR);
+        world.run_ms(1_000)?;
+        world.start(FAR);
+        world.run_ms(3_000)?;
+        let fetched = world.counter(FAR, metrics::SLOTS_FETCHED);
+        world.run_ms(500)?;
+        assert!(fetched > 0);
+        assert_eq!(world.counter(FAR, metrics::SLOTS_FETCHED), fetched);
+        let lag_ms = lag_ms(&mut world, FAR)?;
+        assert!(lag_ms < ROUND_TRIP_MS, "{lag_ms} ms");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_near_replica_catches_up_from_the_leader_beside_it() {
+    with_seeds(1, |seed| {
+        let mut plan = plan(seed);
+        plan.limits.cache_bytes_max = 256 << 10;
+        let (mut world, near) = at_work(plan)?;
+        world.crash(near);
+        world.run_ms(3_000)?;
+        world.start(near);
+        let lag_ms = lag_ms(&mut world, near)?;
+        assert!(world.counter(near, metrics::SLOTS_FETCHED) > 0);
+        assert!(lag_ms < 500, "{lag_ms} ms");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_preferred_leader_takes_over_although_it_is_far_and_its_disk_is_never_idle() {
+    with_seeds(1, |seed| {
+        let mut plan = plan(seed);
+        (plan.preferred_leader, plan.timers.thrift_ns) = (Some(FAR), 0);
+        let (mut world, _) = at_work(plan)?;
+        world.limp(FAR, 200);
+        world.run_until(9_000, "a handover", |world| world.serving() == Some(FAR))
+    });
+}
