@@ -43,9 +43,10 @@ impl Handover {
         self.since = now;
     }
 
-    /// Whether this stage takes too long. The others would have elected a new leader by then if this one had died.
-    pub fn is_overdue(&self, now: Time, timers: &Timers) -> bool {
-        now.since(self.since) >= timers.election_timeout_ns
+    /// Whether this stage takes too long. The others would have elected a new leader by then if this one had died. Until `chosen_at`,
+    /// clients were still being answered: a full intake alone takes about that long.
+    pub fn is_overdue(&self, now: Time, chosen_at: Time, timers: &Timers) -> bool {
+        now.since(self.since.max(chosen_at)) >= timers.election_timeout_ns
     }
 }
 

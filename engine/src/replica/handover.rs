@@ -118,7 +118,7 @@ impl Replica {
             return;
         };
         if let Some(handover) = leader.handover {
-            if handover.is_overdue(now, &self.config.timers) {
+            if handover.is_overdue(now, leader.progress_at(), &self.config.timers) {
                 self.abandon_handover();
             }
         } else if now >= leader.yields_at
