@@ -355,9 +355,8 @@ impl Election {
     }
 
     fn far_behind(&self, now: Time, config: &Config, commit_index: Slot) -> bool {
-        self.fresh(now, config).any(|(_, heartbeat)| {
-            heartbeat.commit_index.0 > commit_index.0 + config.limits.window_slots_max
-        })
+        self.fresh(now, config)
+            .any(|(_, heartbeat)| is_far_behind(commit_index, heartbeat.commit_index, config))
     }
 
     /// Whether a heartbeat is due, because of the time or because the role has changed.
@@ -419,6 +418,11 @@ fn knows_leader(role: HeartbeatRole) -> bool {
         | HeartbeatRole::Readmitting { .. }
         | HeartbeatRole::Newcomer => false,
     }
+}
+
+/// Whether a replica with this commit index lacks more of what an `other` one has than a leader can have open.
+pub fn is_far_behind(commit_index: Slot, other: Slot, config: &Config) -> bool {
+    other.0.saturating_sub(commit_index.0) > config.limits.window_slots_max
 }
 
 /// Whether a replica is about as far as `expected`, and its disk is almost idle.

@@ -7,6 +7,7 @@ use crate::message::{
 };
 use crate::output::{LeaderEnd, Output, ReadForPeer};
 use crate::paxos::acceptor::{AcceptVerdict, AheadLimit, PrepareVerdict};
+use crate::paxos::election::is_far_behind;
 use crate::paxos::fetches::FETCH_SLOTS_MAX;
 
 use super::{Replica, Role};
@@ -277,6 +278,7 @@ impl Replica {
             // There is a leader at a higher ballot, so any leadership of this replica has ended, whether or not it was
             // told.
             HeartbeatRole::Follower => self.step_down_below(now, ballot),
+            HeartbeatRole::Candidate if self.is_in_the_way(now, from, commit_index) => {}
             HeartbeatRole::Candidate if ballot >= self.acceptor.promised() => {
                 self.election.defer_campaign(now, &self.config);
             }
@@ -291,6 +293,13 @@ impl Replica {
             | HeartbeatRole::Readmitting { .. }
             | HeartbeatRole::Newcomer => {}
         }
+    }
+
+    /// Whether a candidate has to fetch for longer than the others need to elect one of themselves.
+    fn is_in_the_way(&self, now: Time, candidate: ReplicaId, commit_index: Slot) -> bool {
+        let (config, others) = (&self.config, self.config.voters.without(candidate));
+        is_far_behind(commit_index, self.slots.commit_index(), config)
+            && self.election.count_connected(now, config, others) >= config.quorums.connected()
     }
 
     fn on_leader_heartbeat(

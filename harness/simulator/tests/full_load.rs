@@ -1,5 +1,6 @@
-//! A replica comes back to a cluster whose disks are all as busy as they can be.
+//! A replica is behind in a cluster whose disks are all as busy as they can be.
 
+use synod_engine::ids::ReplicaId;
 use synod_engine::metrics;
 use synod_simulator::checker::Violation;
 use synod_simulator::swarm::{ClientPlan, Plan};
@@ -7,8 +8,8 @@ use synod_simulator::world::World;
 
 use crate::scenario::*;
 
-/// How many milliseconds nothing is chosen if the leader dies ten seconds after a follower has come back.
-fn gap_ms(seed: u64, throttle_percent: u64) -> Result<u64, Violation> {
+/// With its leader.
+fn saturated(seed: u64, throttle_percent: u64) -> Result<(World, ReplicaId), Violation> {
     let mut plan = Plan::calm(3, seed);
     plan.limits.throttle_percent = throttle_percent;
     plan.limits.intake_bytes_max = 256 << 10;
@@ -28,6 +29,12 @@ fn gap_ms(seed: u64, throttle_percent: u64) -> Result<u64, Violation> {
     for replica in world.replicas() {
         world.limp(replica, 500);
     }
+    Ok((world, first))
+}
+
+/// How many milliseconds nothing is chosen if the leader dies ten seconds after a follower has come back.
+fn gap_ms(seed: u64, throttle_percent: u64) -> Result<u64, Violation> {
+    let (mut world, first) = saturated(seed, throttle_percent)?;
     let away = followers(&world, first)[0];
     world.run_ms(500)?;
     world.pause(away, world.now + 3_000 * MS);
@@ -49,5 +56,19 @@ fn only_with_throttling_is_a_replica_ready_for_the_next_failure() {
             "seed {seed}: {with} ms with throttling, {without} ms without"
         );
         Ok(())
+    });
+}
+
+/// The slow replica is the only one that may stand when the leader has given up.
+#[test]
+fn nobody_waits_for_a_candidate_that_is_far_behind() {
+    with_seeds(2, |seed| {
+        let (mut world, first) = saturated(seed, 0)?;
+        let others = followers(&world, first);
+        world.limp(others[0], 1_000);
+        world.run_ms(15_000)?;
+        world.stall_disk(others[1], world.now + 3_500 * MS);
+        world.run_ms(3_500)?;
+        world.run_until(1_000, "a leader", |world| world.serving().is_some())
     });
 }
