@@ -153,7 +153,7 @@ impl Replica {
             Input::PeerGone(peer) => self.on_peer_gone(now, peer, out),
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
             Input::RoundTrip { peer, time_ns } => self.on_round_trip(peer, time_ns),
-            Input::Paused { gap_ns } => self.on_pause(gap_ns),
+            Input::Paused { gap_ns } => self.on_pause(now, gap_ns),
             Input::Deadline => self.on_deadline(now, out),
         }
         self.deliver_to_self(now, out);
@@ -161,11 +161,14 @@ impl Replica {
 
     /// Messages from peers may still be waiting in the sockets, so neither their silence nor a lack of progress means
     /// anything.
-    fn on_pause(&mut self, gap_ns: u64) {
+    fn on_pause(&mut self, now: Time, gap_ns: u64) {
         self.counters.own_stalls += 1;
         self.election.on_pause(gap_ns);
         if let Role::Leader(leader) = &mut self.role {
             leader.on_pause(gap_ns);
+            // Its disk may have been suspended with it.
+            let excused_until = now.plus(self.config.timers.election_timeout_ns);
+            leader.disk_yields_at = leader.disk_yields_at.max(excused_until);
         }
     }
 

@@ -127,9 +127,9 @@ crate::define_metrics! {
     DISK_STALLS: Counter, Times;
     /// Times that this leader stepped down because nothing was chosen.
     PROGRESS_STALLS: Counter, Times;
-    /// Times that this leader stepped down because its disk was slower than the others'.
+    /// Times that this leader stepped down because its disk was slower than the others', or began to hand over because it hung.
     DISK_HANDOVERS: Counter, Times;
-    /// Times that this leader began to hand over to another replica, on request or because that one is preferred.
+    /// Times that this leader began to hand over to another replica, on request, because that one is preferred, or because its own disk hung.
     TRANSFERS: Counter, Times;
     /// Times that this leader went on to lead because the other replica did not take over in time.
     TRANSFERS_FAILED: Counter, Times;

@@ -1,6 +1,6 @@
-//! How a leader hands over to another replica, because somebody asks for it or because another replica is preferred.
+//! How a leader hands over to another replica, because somebody asks for it, another replica is preferred, or its own disk hangs.
 //!
-//! First the leader takes no more commands in. It lets everything be chosen that it has taken in already, and waits until its
+//! First the leader takes no more commands in. It lets everything be chosen that it has taken in and can propose, and waits until its
 //! successor holds all of it. Then it asks the successor to stand for election at once. The successor names the leader's
 //! ballot in its Prepare, because acceptors protect a leader at work from all other candidates.
 //!

@@ -61,6 +61,8 @@ pub struct Leader {
     pub handover: Option<Handover>,
     /// When it gives way to the preferred leader, if that is another one.
     pub yields_at: Time,
+    /// Before this time, it does not hand over because of its disk.
+    pub disk_yields_at: Time,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +97,7 @@ impl Leader {
             held: HeldByAll::default(),
             handover: None,
             yields_at: now.plus(YIELD_AFTER_NS),
+            disk_yields_at: now,
         }
     }
 

@@ -6,6 +6,7 @@ use crate::ids::{ReplicaId, Time};
 use crate::message::{Confirmation, Message, TakeOver};
 use crate::output::Output;
 use crate::paxos::handover::{Handover, YIELD_AFTER_NS, has_caught_up, owes_nothing, suits};
+use crate::paxos::leader::Leader;
 use crate::wire::client::TransferRefusal;
 
 use super::{Replica, Role};
@@ -62,7 +63,11 @@ impl Replica {
 
     /// Asks the successor to take over as soon as everything is chosen and it holds all of it.
     pub(super) fn continue_handover(&mut self, now: Time, out: &mut Output) {
-        let nothing_waits = self.batcher.bytes() == 0;
+        // What a hanging disk keeps from being proposed, its clients send to the successor.
+        let hangs = self
+            .persist
+            .stalled(now, self.config.timers.election_timeout_ns);
+        let nothing_waits = self.batcher.bytes() == 0 || hangs && !self.persist.has_room();
         let commit_index = self.slots.commit_index();
         let has_fetched = |to| has_caught_up(to, &self.election, now, &self.config, commit_index);
         if let Role::Leader(leader) = &mut self.role
@@ -112,7 +117,7 @@ impl Replica {
         }
     }
 
-    /// Goes on to lead if the successor takes too long, and gives way to the preferred leader if that one is ready.
+    /// Goes on to lead if the successor takes too long, and gives way if its own disk hangs or the preferred leader is ready.
     pub(super) fn review_leadership(&mut self, now: Time) {
         let Role::Leader(leader) = &self.role else {
             return;
@@ -121,6 +126,8 @@ impl Replica {
             if handover.is_overdue(now, leader.progress_at(), &self.config.timers) {
                 self.abandon_handover();
             }
+        } else if now >= leader.disk_yields_at && self.only_own_disk_hangs(now, leader) {
+            self.hand_over_for_disk(now);
         } else if now >= leader.yields_at
             && let Some(preferred) = self.config.preferred_leader
         {
@@ -129,6 +136,29 @@ impl Replica {
             if is_prompt || owes_nothing(preferred, &self.election, now, &self.config) {
                 self.begin_handover(now, preferred);
             }
+        }
+    }
+
+    /// Whether this leader will soon have to stop proposing or to step down, while the others choose values without its disk.
+    fn only_own_disk_hangs(&self, now: Time, leader: &Leader) -> bool {
+        let timers = &self.config.timers;
+        let patience_ns = match self.persist.has_much_room() {
+            true => timers.election_timeout_ns.max(timers.disk_stall_ns / 2),
+            false => timers.election_timeout_ns,
+        };
+        self.persist.stalled(now, patience_ns)
+            && leader.acknowledged_by(self.config.replica) < self.slots.commit_index()
+            && leader.stuck_ns(now) < patience_ns / 2
+            && self.others_keep_up(now)
+    }
+
+    fn hand_over_for_disk(&mut self, now: Time) {
+        if let Ok(to) = self.successor(now, None)
+            && let Role::Leader(leader) = &mut self.role
+        {
+            leader.disk_yields_at = now.plus(YIELD_AFTER_NS);
+            self.counters.disk_handovers += 1;
+            self.begin_handover(now, to);
         }
     }
 

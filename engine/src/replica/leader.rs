@@ -388,11 +388,11 @@ impl Replica {
         }
     }
 
-    /// Whether the others could choose values without this replica's disk, and are idle.
-    fn others_keep_up(&self, now: Time) -> bool {
+    /// Whether the others could elect a leader and choose values without this replica's disk, and are idle.
+    pub(super) fn others_keep_up(&self, now: Time) -> bool {
         let expected = |peer| self.expected_of(peer, 1);
         let quick = self.election.count_keeping_up(now, &self.config, expected);
-        quick >= usize::from(self.config.quorums.accept)
+        quick >= self.config.quorums.connected()
     }
 
     /// How far a peer that keeps up is known to be, if that news takes so many `exchanges`: a round trip and a heartbeat each.

@@ -332,3 +332,22 @@ fn a_handover_is_not_given_up_while_values_are_still_being_chosen() {
     assert_eq!(one.replica.commit_index().0, 4);
     assert_eq!(one.replica.hands_over_to(), Some(ReplicaId(3)));
 }
+
+#[test]
+fn a_hanging_disk_is_excused_after_a_pause_and_causes_one_attempt() {
+    let (mut one, own) = followed(config(3));
+    one.disk_hangs = true;
+    one.step(Input::Entry(request(1).into()));
+    one.receive(2, accepted(own, 2));
+    one.receive(3, accepted(own, 2));
+    one.at(1_100).step(Input::Paused { gap_ns: 100 * MS });
+    let attempts = [1_100, 1_400, 1_700, 1_900].map(|ms| {
+        for peer in [2, 3] {
+            one.at(ms).receive(peer, following(own, 2));
+        }
+        one.tick();
+        one.count(metrics::DISK_HANDOVERS)
+    });
+    assert_eq!(attempts, [0, 1, 1, 1]);
+    assert!(one.replica.serves());
+}

@@ -2,6 +2,7 @@
 
 use synod_engine::ids::ReplicaId;
 use synod_engine::metrics;
+use synod_simulator::checker::Violation;
 use synod_simulator::swarm::Plan;
 use synod_simulator::world::World;
 
@@ -62,6 +63,8 @@ fn a_leader_whose_disk_costs_a_little_throughput_stays() {
         // As by default, the window keeps a follower's disk far from its limit.
         plan.limits.unsynced_bytes_max = 256 << 10;
         plan.limits.window_bytes_max = 32 << 10;
+        // A single write takes a third of a second here, which would count as hanging.
+        plan.timers.election_timeout_ns = 400 * MS;
         let mut world = flood(World::new(plan));
         let first = leader(&mut world)?;
         // Its disk takes five sixths of the load.
@@ -145,6 +148,62 @@ fn two_leaders_whose_values_get_through_to_nobody_do_not_take_turns() {
             third.is_some_and(|third| third != first && third != second),
             "{third:?} leads, seed {seed}"
         );
+        Ok(())
+    });
+}
+
+/// The longest time without an answer within so many milliseconds.
+fn longest_gap_ms(world: &mut World, ms: u64) -> Result<u64, Violation> {
+    let (mut gap_ms, mut longest_ms) = (0, 0);
+    for _ in 0..ms / 10 {
+        let before = world.operations;
+        world.run_ms(10)?;
+        gap_ms = if world.operations == before {
+            gap_ms + 10
+        } else {
+            0
+        };
+        longest_ms = longest_ms.max(gap_ms);
+    }
+    Ok(longest_ms)
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_hands_over_before_clients_have_waited_long() {
+    with_seeds(3, |seed| {
+        // The first limit is reached at once, and the second never.
+        for (unsynced_bytes_max, stall_ms, gap_ms_max) in
+            [(64 << 10, 1_800, 300), (16 << 20, 3_000, 50)]
+        {
+            let mut plan = Plan::calm(3, seed);
+            plan.limits.unsynced_bytes_max = unsynced_bytes_max;
+            plan.limits.window_bytes_max = 64 << 10;
+            plan.limits.peer_bytes_max = 32 << 10;
+            let mut world = flood(World::new(plan));
+            let first = leader(&mut world)?;
+            world.run_ms(500)?;
+            world.stall_disk(first, world.now + stall_ms * MS);
+            let gap_ms = longest_gap_ms(&mut world, 3_000)?;
+            assert!(gap_ms <= gap_ms_max, "seed {seed}: {gap_ms} ms");
+            assert_eq!(total(&world, metrics::DISK_HANDOVERS), 1);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_leader_stays_if_another_disk_hangs_as_well() {
+    with_seeds(6, |seed| {
+        let mut world = flooded(Plan::calm(3, seed));
+        let first = leader(&mut world)?;
+        world.run_ms(500)?;
+        let others = followers(&world, first).into_iter();
+        for replica in others.skip(seed as usize % 2).chain([first]) {
+            world.stall_disk(replica, world.now + 1_800 * MS);
+        }
+        world.run_ms(3_000)?;
+        assert_eq!(total(&world, metrics::TRANSFERS), 0, "seed {seed}");
+        assert_eq!(world.serving(), Some(first), "seed {seed}");
         Ok(())
     });
 }
