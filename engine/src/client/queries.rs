@@ -23,10 +23,10 @@ pub struct PendingQueries {
 }
 
 impl PendingQueries {
-    pub fn new() -> PendingQueries {
+    pub fn new(request_bytes_max: usize) -> PendingQueries {
         let first = CommandNumber(1);
         PendingQueries {
-            runs: Runs::new(first),
+            runs: Runs::new(first, request_bytes_max),
             cursor: first,
             overtaker: None,
             paused_until: None,
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn answers_to_earlier_queries_do_not_turn_a_pause_into_silence() {
-        let mut queries = PendingQueries::new();
+        let mut queries = PendingQueries::new(1_000);
         queries.submit(Time(0), Bytes::from_static(&[0; 8]), 2);
         queries.on_busy(Time(1), CommandNumber(2), 1_000);
         let answers = Answers {

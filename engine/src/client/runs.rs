@@ -4,10 +4,12 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::ids::{CommandNumber, SessionId, Time};
 use crate::queue::Queue;
-use crate::wire::client::{ClientMessage, Queries, ReadMode, Request, check_run};
+use crate::wire::client::{
+    ClientMessage, Queries, REQUEST_HEADER_BYTES, ReadMode, Request, check_run,
+};
 use crate::wire::{FRAME_PREFIX_BYTES, Frame, slow_transfer_ns};
 
-/// Maximum bytes of encoded commands per request, if the replicas have their default limit.
+/// Maximum bytes of a request with its header, if the replicas have their default limit.
 pub const REQUEST_BYTES_MAX: usize = 512 * 1024;
 /// Maximum bytes of unanswered commands, which are kept so that they can be resent.
 pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -28,6 +30,8 @@ pub struct Run {
 pub struct Runs {
     runs: Queue<Run>,
     bytes: usize,
+    /// Of the commands in one request.
+    run_bytes_max: usize,
     /// How many of the first runs were already reported as late.
     expired: usize,
     /// Every command below this number has been answered.
@@ -43,14 +47,19 @@ impl Run {
 }
 
 impl Runs {
-    pub fn new(first: CommandNumber) -> Runs {
+    pub fn new(first: CommandNumber, request_bytes_max: usize) -> Runs {
         Runs {
             runs: Queue::default(),
             bytes: 0,
+            run_bytes_max: request_bytes_max.saturating_sub(REQUEST_HEADER_BYTES),
             expired: 0,
             acknowledged: first,
             next: first,
         }
+    }
+
+    pub fn run_bytes_max(&self) -> usize {
+        self.run_bytes_max
     }
 
     pub fn acknowledged(&self) -> CommandNumber {
@@ -192,7 +201,7 @@ impl Runs {
         let mut bytes = commands.len();
         let mut end = at + 1;
         while let Some(run) = self.runs.get(end) {
-            if bytes + run.commands.len() > MERGE_BYTES_MAX {
+            if bytes + run.commands.len() > MERGE_BYTES_MAX.min(self.run_bytes_max) {
                 break;
             }
             bytes += run.commands.len();
@@ -262,7 +271,7 @@ mod tests {
 
     #[test]
     fn runs_that_wait_together_become_one_request_and_are_cut_at_any_command() {
-        let mut runs = Runs::new(CommandNumber(1));
+        let mut runs = Runs::new(CommandNumber(1), REQUEST_BYTES_MAX);
         for commands in [&[&b"a"[..], b"bb"][..], &[b"ccc"], &[b"", b"e"]] {
             let (commands, count) = run(commands);
             runs.append(Time(0), commands, count);
@@ -286,7 +295,7 @@ mod tests {
 
     #[test]
     fn a_long_run_is_sent_without_a_copy() {
-        let mut runs = Runs::new(CommandNumber(1));
+        let mut runs = Runs::new(CommandNumber(1), REQUEST_BYTES_MAX);
         let (commands, count) = run(&[&[1; MERGE_BYTES_MAX]]);
         runs.append(Time(0), commands.clone(), count);
         runs.append(Time(0), commands.clone(), count);

@@ -39,7 +39,7 @@ pub struct SessionConfig {
     pub reads: ReadMode,
     /// Maximum number of unanswered commands.
     pub outstanding_max: u32,
-    /// Maximum bytes of one run of commands or queries. It must not exceed the `request_bytes_max` of the replicas,
+    /// Maximum bytes of one run of commands or queries, with the header of its request. It must not exceed the `request_bytes_max` of the replicas,
     /// which is [`REQUEST_BYTES_MAX`](super::REQUEST_BYTES_MAX) by default.
     pub request_bytes_max: usize,
     /// If nothing comes back for this long, the oldest request is resent. A long one has at least the time that it takes at 4 Mbit/s.
@@ -115,11 +115,11 @@ impl Session {
         let first = CommandNumber(1);
         Session {
             routing: Routing::new(config.replicas, config.token),
-            config,
             phase: Phase::Opening { sent: false },
             failure: None,
-            runs: Runs::new(first),
-            queries: PendingQueries::new(),
+            runs: Runs::new(first, config.request_bytes_max),
+            queries: PendingQueries::new(config.request_bytes_max),
+            config,
             held: HeldCommands::default(),
             cursor: first,
             sent_below: first,
@@ -180,7 +180,7 @@ impl Session {
     }
 
     fn check_length(&self, bytes: usize) -> Result<(), SubmitError> {
-        let bytes_max = self.config.request_bytes_max;
+        let bytes_max = self.runs.run_bytes_max();
         match bytes > bytes_max {
             true => Err(SubmitError::TooLong { bytes, bytes_max }),
             false => Ok(()),

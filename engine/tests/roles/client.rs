@@ -4,7 +4,7 @@ use bytes::Bytes;
 use synod_engine::client::{Session, SessionConfig};
 use synod_engine::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Slot, Time};
 use synod_engine::wire::client::{
-    Answers, ReadMode, Reason, Refused, Replies, ServerMessage, Unanswered,
+    Answers, REQUEST_HEADER_BYTES, ReadMode, Reason, Refused, Replies, ServerMessage, Unanswered,
 };
 
 use super::ballot;
@@ -247,26 +247,49 @@ fn a_session_that_had_to_wait_to_be_opened_has_its_full_room() {
     assert_eq!((client.counters().busy, client.room()), (1, 10));
 }
 
-/// As over a satellite, where each command was sent twice and had the other replicas called.
-#[test]
-fn a_leader_that_is_always_a_little_late_is_waited_for() {
+/// A client with a session at replica 1.
+fn opened() -> Session {
     let (mut client, leader) = (Session::new(config(ReadMode::Quorum)), ReplicaId(1));
-    let (mut now, session, token) = (Time(0), SessionId(9), TOKEN);
+    let (now, session, token) = (Time(0), SessionId(9), TOKEN);
     client.on_connected(now, leader);
     client.on_message(now, leader, leads(1, 1));
     client.on_message(now, leader, ServerMessage::Opened { token, session });
+    client
+}
+
+fn reply(first: CommandNumber) -> ServerMessage {
+    ServerMessage::Replies(Replies {
+        session: SessionId(9),
+        first,
+        count: 1,
+        replies: ONE,
+    })
+}
+
+/// A replica would end the session for a longer one.
+#[test]
+fn no_request_exceeds_the_limit_by_its_header_or_by_merging() {
+    let (mut client, now) = (opened(), Time(0));
+    let longest = 1_000 - REQUEST_HEADER_BYTES;
+    let are_taken = [longest + 1, longest, 500, 500].map(|bytes| {
+        let mut run = (bytes as u32 - 4).to_le_bytes().to_vec();
+        run.resize(bytes, 0);
+        client.submit(now, run.into(), 1).is_ok()
+    });
+    assert_eq!(are_taken, [false, true, true, true]);
+    assert_eq!(sent(&mut client, now).len(), 3);
+}
+
+/// As over a satellite, where each command was sent twice and had the other replicas called.
+#[test]
+fn a_leader_that_is_always_a_little_late_is_waited_for() {
+    let (mut client, mut now) = (opened(), Time(0));
     let retries = [600, 600, 0, 600, 300, 300, 600].map(|latency_ms| {
         let first = client.submit(now, ONE, 1).unwrap();
         sent(&mut client, now);
         now = now.plus(latency_ms * MS);
         client.tick(now);
-        let replies = Replies {
-            session,
-            first,
-            count: 1,
-            replies: ONE,
-        };
-        client.on_message(now, leader, ServerMessage::Replies(replies));
+        client.on_message(now, ReplicaId(1), reply(first));
         client.counters().retries
     });
     assert_eq!(retries, [1, 1, 1, 1, 1, 1, 2]);

@@ -6,7 +6,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use synod_engine::ids::{CommandNumber, SessionId};
 use synod_engine::random::SplitMix64;
-use synod_engine::wire::client::LENGTH_BYTES;
+use synod_engine::wire::client::{LENGTH_BYTES, REQUEST_HEADER_BYTES};
 use synod_node::certificates::parse_cluster;
 use synod_node::client_file::{self, client_config};
 use synod_process::failure::usage;
@@ -65,7 +65,8 @@ impl LoadClient {
         let mix = file.mix.unwrap_or_default();
         let reads = mix.consistency.read_mode().unwrap_or_default();
         // A run raises the limits of its replicas for commands that need it.
-        let request_bytes_max = REQUEST_BYTES_MAX.max(LENGTH_BYTES + file.payload_bytes as usize);
+        let request_bytes_max = REQUEST_BYTES_MAX
+            .max(REQUEST_HEADER_BYTES + LENGTH_BYTES + file.payload_bytes as usize);
         let Some(security) = security else {
             let replicas = client_file::replicas(&target.replicas)?;
             let mut config = client_config(cluster, replicas, identity)?;

@@ -76,7 +76,7 @@ pub struct ClientConfig {
     pub reads: ReadMode,
     /// The maximum number of commands that have no reply, or whose reply has not been taken yet.
     pub outstanding_max: u32,
-    /// The maximum bytes of one command or run, lengths included: [`REQUEST_BYTES_MAX`], unless all replicas have a
+    /// The maximum bytes of one command or run, with its lengths and the header of its request: [`REQUEST_BYTES_MAX`], unless all replicas have a
     /// higher `request_bytes_max`. A replica closes the connection of a client that exceeds its limit.
     pub request_bytes_max: usize,
     /// The largest UDP payload that path discovery tries.
