@@ -299,15 +299,28 @@ fn a_leader_that_is_always_a_little_late_is_waited_for() {
 fn queries_return_to_a_follower_that_was_late_and_later_each_time() {
     let mut client = reading();
     client.on_message(Time(0), ReplicaId(2), answer(1));
-    let tried = (1..80).filter(|second| {
+    let tried = (1..215).filter(|second| {
         let now = Time(second * 1_000 * MS);
         let number = client.query(now, ONE, 1).unwrap();
         let asked = sent(&mut client, now)[0];
-        let now = now.plus(if asked == 2 { 500 * MS } else { MS });
+        let is_late = asked == 2 && !(77..200).contains(second);
+        let now = now.plus(if is_late { 500 * MS } else { MS });
         client.tick(now);
         sent(&mut client, now);
         client.on_message(now, ReplicaId(asked), answer(number.0));
-        asked == 2
+        is_late
     });
-    assert_eq!(tried.collect::<Vec<_>>(), [1, 13, 35, 77]);
+    // Two good minutes make up for that.
+    assert_eq!(tried.collect::<Vec<_>>(), [1, 13, 35, 200, 212]);
+}
+
+#[test]
+fn one_late_command_does_not_make_queries_patient_for_good() {
+    let (mut client, later) = (opened(), Time(5_000 * MS));
+    let first = client.submit(Time(0), ONE, 1).unwrap();
+    sent(&mut client, Time(0));
+    client.on_message(Time(600 * MS), ReplicaId(1), reply(first));
+    client.query(later, ONE, 1).unwrap();
+    sent(&mut client, later);
+    assert_eq!(client.deadline(), Some(later.plus(500 * MS)));
 }

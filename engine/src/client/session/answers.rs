@@ -89,10 +89,10 @@ impl Session {
 
     /// When the target has been silent for too long.
     pub(super) fn retry_at(&self) -> Option<Time> {
-        let is_slow = self.waiting_since < self.slow_until;
-        let factor = self.retry_factor.max(1 + u64::from(is_slow));
-        let usual_ns = self.config.retry_after_ns * factor;
-        let after = |since: Time, runs: &Runs| since.plus(runs.patience_ns(usual_ns));
+        let after = |since: Time, runs: &Runs| {
+            let factor = (self.retry_factor).max(1 + u64::from(since < self.slow_until));
+            since.plus(runs.patience_ns(self.config.retry_after_ns * factor))
+        };
         let waiting = match self.phase {
             Phase::Opening { .. } | Phase::Closing { .. } => true,
             Phase::Open(_) => !self.runs.is_empty(),

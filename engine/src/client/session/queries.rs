@@ -139,6 +139,8 @@ impl Session {
         if is_due && self.routing.reads_from_leader() {
             self.reader_returns = (self.reader_returns + 1).min(FALLBACK_DOUBLINGS_MAX);
             self.spare_leader(now);
+        } else if is_due {
+            self.reader_returns = 0;
         }
     }
 
