@@ -325,6 +325,8 @@ pub fn endpoint_config(
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &seed.bytes());
         config.cid_generator(move || Box::new(ConnectionIds::new(key.clone(), Some(seed))));
     }
+    // Otherwise a packet could be taken for a fragment.
+    config.grease_quic_bit(false);
     config
         .max_udp_payload_size(mtu_max)
         .expect("bind() checked that the MTU is at least 1200");
@@ -341,8 +343,6 @@ fn surviving_config(identity: &Identity, seed: Option<Seed>) -> EndpointConfig {
     let ids = derived(identity, b"synod connection ids");
     let ids = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, ids.as_ref());
     let mut config = EndpointConfig::new(Arc::new(key));
-    // Otherwise a packet could be taken for a fragment.
-    config.grease_quic_bit(false);
     config.supported_versions(vec![QUIC_VERSION]);
     config.cid_generator(move || Box::new(ConnectionIds::new(ids.clone(), seed)));
     config

@@ -24,7 +24,7 @@ use synod_transport::{Client, ClientError, Limits};
 
 /// What a test turns while the replica runs in its task.
 #[derive(Default)]
-struct Switches {
+pub struct Switches {
     /// Takes nothing out of the inbox.
     stopped: AtomicBool,
     follows: AtomicBool,
@@ -38,14 +38,14 @@ struct Switches {
 }
 
 /// The least that behaves like a replicated session table.
-struct Echo {
+pub struct Echo {
     network: QuicNetwork,
     inbox: Inbox,
     switches: Arc<Switches>,
     expected: HashMap<SessionId, CommandNumber>,
 }
 
-fn leader(round: u64, replica: u8) -> Bytes {
+pub fn leader(round: u64, replica: u8) -> Bytes {
     let replica = ReplicaId(replica);
     ServerMessage::Leader {
         ballot: Ballot { round, replica },
@@ -55,7 +55,7 @@ fn leader(round: u64, replica: u8) -> Bytes {
 }
 
 impl Echo {
-    fn spawn((mut network, inbox): (QuicNetwork, Inbox), announcement: Bytes) -> Arc<Switches> {
+    pub fn spawn((mut network, inbox): (QuicNetwork, Inbox), announcement: Bytes) -> Arc<Switches> {
         network.announce(announcement);
         let switches = Arc::new(Switches::default());
         let echo = Echo {

@@ -3,10 +3,11 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::common::{Cluster, receive};
+use crate::clients::{Echo, leader};
+use crate::common::{Cluster, guard, receive};
 use synod_engine::ids::ReplicaId;
 use synod_engine::seams::Arrival;
 use synod_transport::Client;
@@ -14,13 +15,18 @@ use tokio::net::UdpSocket;
 
 const DATAGRAM_BYTES_MAX: usize = 65_536;
 
+type Answers = Arc<Mutex<Vec<(u8, usize)>>>;
+
 /// What stands between clients and a replica.
+#[derive(Clone)]
 struct Relay {
     to: SocketAddr,
     /// In each direction.
     takes: Duration,
     /// What comes from the port that was there first is lost, as long as it comes.
     stale: bool,
+    /// The first byte and the length of each datagram from the replica.
+    answers: Answers,
 }
 
 impl Relay {
@@ -46,7 +52,7 @@ impl Relay {
                 Some(port) => Arc::clone(port),
                 None => {
                     let port = Arc::new(bind().await);
-                    let back = answers(Arc::clone(&port), Arc::clone(&front), from, self.takes);
+                    let back = (self.clone()).answer(Arc::clone(&port), Arc::clone(&front), from);
                     tokio::spawn(back);
                     ports.insert(from, Arc::clone(&port));
                     port
@@ -55,18 +61,19 @@ impl Relay {
             pass(&port, self.to, &buffer[..bytes], self.takes);
         }
     }
+
+    async fn answer(self, port: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr) {
+        let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
+        while let Ok((bytes, _)) = port.recv_from(&mut buffer).await {
+            self.answers.lock().unwrap().push((buffer[0], bytes));
+            pass(&front, to, &buffer[..bytes], self.takes);
+        }
+    }
 }
 
 async fn bind() -> UdpSocket {
     let socket = UdpSocket::bind("127.0.0.1:0").await;
     socket.expect("a free port")
-}
-
-async fn answers(port: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr, takes: Duration) {
-    let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
-    while let Ok((bytes, _)) = port.recv_from(&mut buffer).await {
-        pass(&front, to, &buffer[..bytes], takes);
-    }
 }
 
 fn pass(from: &Arc<UdpSocket>, to: SocketAddr, datagram: &[u8], takes: Duration) {
@@ -85,6 +92,7 @@ async fn gets_through(cluster: &Cluster, takes: Duration, stale: bool) {
         to: cluster.address(1),
         takes,
         stale,
+        answers: Answers::default(),
     };
     let mut config = cluster.client(1);
     config.replicas = vec![(ReplicaId(1), relay.start().await.into())];
@@ -104,4 +112,33 @@ async fn a_client_at_the_end_of_a_long_path_gets_through() {
 #[tokio::test]
 async fn a_client_whose_port_leads_nowhere_takes_another_one() {
     gets_through(&Cluster::new(1), Duration::ZERO, true).await;
+}
+
+/// What a replica sends to a client that has fifty short commands.
+async fn answers_to_commands() -> Vec<(u8, usize)> {
+    let (cluster, answers) = (Cluster::new(1), Answers::default());
+    Echo::spawn(cluster.start(1), leader(1, 1));
+    let relay = Relay {
+        to: cluster.address(1),
+        takes: Duration::ZERO,
+        stale: false,
+        answers: Arc::clone(&answers),
+    };
+    let mut config = cluster.client(1);
+    config.replicas = vec![(ReplicaId(1), relay.start().await.into())];
+    let client = guard("a session", Client::connect(config)).await.unwrap();
+    for _ in 0..50 {
+        guard("a reply", client.call("x".into())).await.unwrap();
+    }
+    answers.lock().unwrap().clone()
+}
+
+/// Without it, one packet in 64 would begin like a fragment.
+#[tokio::test]
+async fn every_short_header_for_a_client_has_its_fixed_bit() {
+    let answers = answers_to_commands().await;
+    assert!(
+        answers.iter().all(|(first, _)| *first >= 0x40),
+        "{answers:?}"
+    );
 }

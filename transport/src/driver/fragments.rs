@@ -20,7 +20,7 @@ use std::ops::Range;
 use crate::paths::FRAGMENT_HEADER_BYTES as HEADER_BYTES;
 
 /// No QUIC packet begins with this byte, nor does another protocol that may share its port (RFC 9443, section 3). That relies on
-/// the fixed bit of QUIC, which replicas therefore do not allow anybody to vary. Earlier releases had other fragments, which began with 0x0b.
+/// the fixed bit of QUIC, which neither replicas nor clients allow anybody to vary. Earlier releases had other fragments, which began with 0x0b.
 const MARK: u8 = 0x0c;
 
 /// A datagram that is part of a packet.
