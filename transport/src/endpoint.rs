@@ -99,12 +99,12 @@ const QUIC_LAST_DRAFT: u32 = 0xff00_0022;
 const HAS_FIRST_SUITE: &str = "our algorithms include the one with which QUIC begins";
 
 /// Binds a socket and starts an endpoint on the current runtime. That of a replica, which has counters, also accepts
-/// connections, at this version or an earlier one.
+/// connections.
 pub fn bind(
     listen: SocketAddr,
     identity: &Identity,
     mtu_max: u16,
-    replica: Option<(&Arc<Counters>, Version)>,
+    replica: Option<(&Counters, &quinn::ServerConfig)>,
 ) -> Result<(Endpoint, Arc<GsoSocket>), TransportError> {
     if mtu_max < MTU_MIN {
         return Err(TransportError::MtuMax { mtu_max });
@@ -117,13 +117,10 @@ pub fn bind(
                 source,
             }
         })?;
-    let server = replica
-        .map(|(counters, newest)| server_config(identity, (newest, mtu_max), counters))
-        .transpose()?;
     let socket = Arc::new(socket);
     Endpoint::new_with_abstract_socket(
         endpoint_config(replica.map(|_| identity), mtu_max, None),
-        server,
+        replica.map(|(_, accepting)| accepting.clone()),
         socket.clone(),
         Arc::new(TokioRuntime),
     )
@@ -202,15 +199,24 @@ pub fn for_line(discovery: Discovery, others: usize) -> (Arc<QuicConfig>, Settin
 
 /// The same for a connection that the event loop accepts beside so many `clients`. It counts as a client until [`open_state_to_peer`].
 pub fn for_caller(discovery: Discovery, clients: usize) -> (Arc<QuicConfig>, Settings) {
-    let mut transport = stranger_config(Role::Client, discovery);
-    if clients >= CROWD_FROM {
-        transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
-    }
+    let transport = caller_transport(discovery, clients);
     let settings = Settings {
         send_window: u64::from(STRANGER_WINDOW_BYTES),
         ..settings(Role::Client, discovery, clients)
     };
     (for_handshake(transport), settings)
+}
+
+/// The settings for a caller that is presumably a client, beside so many others.
+pub fn caller_transport(discovery: Discovery, clients: usize) -> QuicConfig {
+    let mut transport = stranger_config(Role::Client, discovery);
+    if clients >= CROWD_FROM {
+        transport.max_idle_timeout(Some(idle(CROWD_IDLE_TIMEOUT)));
+        let mut frequency = ack_frequency(Role::Client);
+        frequency.max_ack_delay(Some(CROWD_ACK_DELAY));
+        transport.ack_frequency_config(Some(frequency));
+    }
+    transport
 }
 
 fn settings(role: Role, discovery: Discovery, clients: usize) -> Settings {
@@ -237,7 +243,7 @@ fn for_handshake(mut transport: QuicConfig) -> Arc<QuicConfig> {
     Arc::new(transport)
 }
 
-/// The configuration with which quinn's tasks accept connections.
+/// The configuration with which quinn's tasks accept peers. Other callers get [`caller_transport`].
 pub fn server_config(
     identity: &Identity,
     (newest, mtu_max): (Version, u16),

@@ -6,6 +6,7 @@ mod dialling;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use quinn::{Connecting, Connection, Endpoint, Incoming};
 use synod_engine::ids::ReplicaId;
@@ -30,6 +31,8 @@ use crate::limits::Limits;
 use crate::link::{Link, links};
 use crate::link_report::LinkReport;
 use crate::metrics;
+use crate::path::route_to;
+use crate::paths::Paths;
 use crate::rate_limited_log::{self, RateLimitedLog};
 use crate::renewal::Renewable;
 use crate::socket::GsoSocket;
@@ -46,6 +49,7 @@ pub struct Mesh {
     pub socket: Arc<GsoSocket>,
     credentials: Mutex<Credentials>,
     mtu_max: u16,
+    paths: Mutex<Paths>,
     local: Local,
     limits: Limits,
     seed: u64,
@@ -67,6 +71,7 @@ pub struct Mesh {
 struct Credentials {
     identity: Identity,
     dialling: quinn::ClientConfig,
+    accepting: quinn::ServerConfig,
 }
 
 impl Mesh {
@@ -80,11 +85,13 @@ impl Mesh {
         config.identity.expect_alive()?;
         let local = Local::of(config);
         let links = links(config, inbox, counters)?;
+        let accepting =
+            endpoint::server_config(&config.identity, (local.version, config.mtu_max), counters)?;
         let (endpoint, socket) = endpoint::bind(
             config.listen,
             &config.identity,
             config.mtu_max,
-            Some((counters, local.version)),
+            Some((counters, &accepting)),
         )?;
         let calling = (Role::Peer, local.version);
         let dialling = endpoint::client_config(&config.identity, calling, config.mtu_max)?;
@@ -94,8 +101,10 @@ impl Mesh {
             credentials: Mutex::new(Credentials {
                 identity: config.identity.clone(),
                 dialling,
+                accepting,
             }),
             mtu_max: config.mtu_max,
+            paths: Paths::new(config.mtu_max, Arc::clone(&counters.paths_spared), route_to).into(),
             local,
             limits: config.limits.clone(),
             seed: config.seed,
@@ -203,7 +212,11 @@ impl Mesh {
         match verdict {
             Verdict::Accept(permit) => {
                 self.counters.handshakes_begun.add(1);
-                match incoming.accept() {
+                let accepted = match is_peer {
+                    true => incoming.accept(),
+                    false => incoming.accept_with(self.for_client(address)),
+                };
+                match accepted {
                     Ok(connecting) => return Some((connecting, address, permit)),
                     Err(error) => self.failed(address, &error.into()),
                 }
@@ -224,6 +237,20 @@ impl Mesh {
             }
         }
         None
+    }
+
+    /// Quinn can't change these settings when a certificate shows who is calling. So a peer that is not listed has them too, the first time.
+    fn for_client(&self, address: SocketAddr) -> Arc<quinn::ServerConfig> {
+        let mut paths = self.paths.lock().expect("no holder of paths panics");
+        let discovery = paths.discovery(Instant::now(), address, |_| None);
+        let transport = endpoint::caller_transport(discovery, self.gateway.clients());
+        let credentials = self.credentials.lock();
+        let mut accepting = credentials
+            .expect("no holder of credentials panics")
+            .accepting
+            .clone();
+        accepting.transport_config(Arc::new(transport));
+        Arc::new(accepting)
     }
 
     async fn serve(
@@ -321,18 +348,22 @@ impl Renewable for Mesh {
         let replica = self.local.replica.expect("a mesh is a replica's");
         identity.expect_name(&crate::identity::replica_name(self.local.cluster, replica))?;
         identity.expect_alive()?;
-        let server = endpoint::server_config(
+        let accepting = endpoint::server_config(
             &identity,
             (self.local.version, self.mtu_max),
             &self.counters,
         )?;
         let calling = (Role::Peer, self.local.version);
         let dialling = endpoint::client_config(&identity, calling, self.mtu_max)?;
-        self.endpoint.set_server_config(Some(server));
+        self.endpoint.set_server_config(Some(accepting.clone()));
         *self
             .credentials
             .lock()
-            .expect("no holder of credentials panics") = Credentials { identity, dialling };
+            .expect("no holder of credentials panics") = Credentials {
+            identity,
+            dialling,
+            accepting,
+        };
         self.close_revoked();
         Ok(())
     }
