@@ -172,6 +172,21 @@ fn a_lone_request_that_is_lost_travels_with_the_first_probes() {
 }
 
 #[test]
+fn one_packet_after_a_lost_one_is_acknowledged_at_once() {
+    for makes in [OURS, [Make::Ours, Make::Quinn]] {
+        let mut pair = Pair::linked(makes, 4, CALM);
+        let (id, since) = (pair.ends[CALLER].open(Dir::Uni).unwrap(), pair.now);
+        for lost_percent in [100, 0] {
+            pair.path.lost_percent = lost_percent;
+            pair.ends[CALLER].write(id, &mut vec![1; 100].into());
+            pair.run(2 * CALM.delay);
+        }
+        pair.run_until(|pair| pair.ends[CALLER].ours().losses().packets > 0);
+        assert_eq!((pair.now - since).as_millis(), 1, "{}", pair.name);
+    }
+}
+
+#[test]
 fn a_loss_soon_after_another_one_shows_without_the_delay_of_acknowledgements() {
     let mut pair = Pair::linked(OURS, 4, CALM);
     let id = pair.ends[CALLER].open(Dir::Bi).unwrap();

@@ -14,8 +14,8 @@ use crate::quic::varint;
 
 /// Packets are padded to a multiple of this. Those of different connections then mostly have the same size, and leave as one train.
 const SIZE_STEP: usize = 16;
-/// The other side is asked to report a gap at once when so many packets have come after it.
-const GAP_PACKETS: u64 = 2;
+/// The other side is asked to report a gap at once when so many packets have come after it. A second one may never come.
+const GAP_PACKETS: u64 = 1;
 
 /// Why a packet is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
