@@ -358,6 +358,10 @@ impl<S: Prefetch> Connections<S> {
     ) -> Option<Transmit> {
         let connection = self.all[at].as_deref_mut().expect("it is listed");
         let mtu = usize::from(connection.quic.mtu());
+        // The kernel may begin to refuse trains at any time, and fragments only leave as one.
+        if packets_max == 1 && connection.fragmentation.take().is_some() {
+            connection.quic.set_outgrowing(now, false);
+        }
         let transmit = connection.transmit((now, packets_max), buffer);
         match &transmit {
             // It is the turn of the others. After a short packet there is rarely another one, which is found out while

@@ -203,3 +203,13 @@ fn what_the_path_carries_decides_and_not_its_first_hop() {
         expect_nothing_is_missing(world);
     }
 }
+
+#[test]
+fn they_end_when_the_kernel_begins_to_refuse_trains() {
+    let mut world = linked(1_472, Limits::default());
+    assert!(stream(&mut world, HEAVY, SECOND) > 0);
+    world.run(millis(10), false);
+    world.endpoint(0).set_packets_max(1);
+    assert_eq!(stream(&mut world, HEAVY, SECOND), 0);
+    expect_nothing_is_missing(world);
+}
