@@ -79,7 +79,7 @@ pub struct ClientConfig {
     /// The maximum bytes of one command or run, with its lengths and the header of its request: [`REQUEST_BYTES_MAX`], unless all replicas have a
     /// higher `request_bytes_max`. A replica closes the connection of a client that exceeds its limit.
     pub request_bytes_max: usize,
-    /// The largest UDP payload that path discovery tries.
+    /// The largest UDP payload that path discovery tries. It does not limit what replicas send, which discover their paths themselves.
     pub mtu_max: u16,
     /// Seeds the jitter of reconnect delays. It should be different for every client.
     pub seed: u64,

@@ -63,9 +63,6 @@ impl Endpoint {
                         Ok(())
                     }
                     Some((Role::Client, _)) => {
-                        if self.clients.len() >= FRAGMENTING_CLIENTS_MAX {
-                            connection.fragmentation = None;
-                        }
                         let identity = match client_identity(leaf.as_ref(), cluster) {
                             Ok(identity) => identity,
                             Err(error) => {
@@ -173,6 +170,10 @@ impl Endpoint {
             return Err(End::Closed(CloseCode::ClientsMax, reason));
         };
         self.counters.gateway_accepted.add(1);
+        if self.clients.len() > FRAGMENTING_CLIENTS_MAX && connection.fragmentation.take().is_some()
+        {
+            connection.quic.set_outgrowing(self.now, false);
+        }
         open_state_to_client(&mut connection.quic, granted_bytes);
         let unfinished = self.clients.unfinished.clone();
         input.share(unfinished, self.limits.clients_unfinished_bytes_max);
