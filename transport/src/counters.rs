@@ -24,6 +24,13 @@ impl Traffic {
     }
 }
 
+/// Packets that arrived in fragments, and fragments that became part of none.
+#[derive(Default)]
+pub struct FragmentCounters {
+    pub reassembled_packets: Counter,
+    pub dropped: Counter,
+}
+
 #[derive(Default)]
 pub struct Counters {
     /// Of the only socket of a replica.
@@ -82,9 +89,7 @@ pub struct Counters {
     pub protocol_violations: Counter,
     /// Packets that were sent twice, because their path is long and loses some.
     pub udp_copied_packets: Counter,
-    /// Packets that arrived in fragments, and fragments that became part of none.
-    pub udp_reassembled_packets: Counter,
-    pub udp_fragments_dropped: Counter,
+    pub fragments: FragmentCounters,
 }
 
 /// Of each lane: frames and bytes sent, frames and bytes received.
@@ -179,12 +184,9 @@ impl Counters {
         report(metrics::UDP_COPIED_PACKETS, self.udp_copied_packets.get());
         report(
             metrics::UDP_REASSEMBLED_PACKETS,
-            self.udp_reassembled_packets.get(),
+            self.fragments.reassembled_packets.get(),
         );
-        report(
-            metrics::UDP_FRAGMENTS_DROPPED,
-            self.udp_fragments_dropped.get(),
-        );
+        report(metrics::UDP_FRAGMENTS_DROPPED, self.fragments.dropped.get());
         self.socket.report_metrics(report);
     }
 }

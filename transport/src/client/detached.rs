@@ -265,6 +265,6 @@ impl Whom {
 impl DetachedClients {
     /// The packets that have arrived in fragments.
     pub(super) fn reassembled(&self) -> u64 {
-        self.lines.counters.udp_reassembled_packets.get()
+        self.lines.counters.reassembled_packets.get()
     }
 }

@@ -11,7 +11,7 @@ use super::keep_alive::{LOOK_EVERY, on_tick};
 use super::line::{Line, Scratch};
 use super::orders::Call;
 use super::shared::Shared;
-use crate::counters::Counters;
+use crate::counters::FragmentCounters;
 use crate::driver::connections::{Came, Connection, Connections};
 use crate::driver::end::End;
 use crate::driver::fragmentation::{FRAGMENTING_CLIENTS_MAX, Fragmentation};
@@ -45,8 +45,7 @@ pub struct Lines {
     calls: HashMap<u64, usize>,
     paths: Paths,
     reassembly: Reassembly,
-    /// Only those of fragments are used.
-    pub counters: Box<Counters>,
+    pub counters: FragmentCounters,
     scratch: Scratch,
     responses: VecDeque<(usize, Transmit, Vec<u8>)>,
     /// When to look at clients again, numbered because several may have the same time.
@@ -75,7 +74,7 @@ impl Lines {
             calls: HashMap::new(),
             paths,
             reassembly: Reassembly::default(),
-            counters: Box::default(),
+            counters: FragmentCounters::default(),
             scratch: Scratch::default(),
             responses: VecDeque::new(),
             alarms: BTreeMap::new(),

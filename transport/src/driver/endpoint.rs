@@ -206,7 +206,9 @@ impl Endpoint {
     /// The next datagram that is no fragment, or the next packet that fragments complete.
     fn next_packet(&mut self, received: &mut Received) -> Option<BytesMut> {
         match self.limits.fragments_from_bytes_per_s {
-            Some(_) => self.reassembly.next_packet(received, &self.counters),
+            Some(_) => self
+                .reassembly
+                .next_packet(received, &self.counters.fragments),
             None => received.take(),
         }
     }

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 
 use super::fragments::{Fragment, Shape, mend};
 use super::received::Received;
-use crate::counters::Counters;
+use crate::counters::FragmentCounters;
 use crate::limits::UNFINISHED_PACKETS_MAX;
 use crate::paths::{FRAGMENT_HEADER_BYTES, FRAGMENTS_MAX, PACKET_BYTES_MAX};
 
@@ -33,7 +33,7 @@ impl Reassembly {
     pub fn next_packet(
         &mut self,
         received: &mut Received,
-        counters: &Counters,
+        counters: &FragmentCounters,
     ) -> Option<BytesMut> {
         loop {
             let Some(fragment) = Fragment::of(received.peek()) else {
@@ -41,7 +41,7 @@ impl Reassembly {
             };
             if is_whole_packet(&fragment, &received.bytes) {
                 self.drop_at(self.place_of(received.from), counters);
-                counters.udp_reassembled_packets.add(1);
+                counters.reassembled_packets.add(1);
                 let shape = fragment.shape();
                 let bytes = shape.fragments() * shape.datagram_bytes();
                 let datagrams = received.bytes.split_to(bytes.min(received.bytes.len()));
@@ -60,7 +60,7 @@ impl Reassembly {
         &mut self,
         from: SocketAddr,
         fragment: &Fragment,
-        counters: &Counters,
+        counters: &FragmentCounters,
     ) -> Option<BytesMut> {
         let known = self.place_of(from);
         let same = known.filter(|at| self.unfinished[*at].has(fragment));
@@ -70,7 +70,7 @@ impl Reassembly {
         };
         let unfinished = &mut self.unfinished[at];
         if usize::from(fragment.index) != unfinished.fragments {
-            counters.udp_fragments_dropped.add(1);
+            counters.dropped.add(1);
             return None;
         }
         let shape = unfinished.shape;
@@ -82,7 +82,7 @@ impl Reassembly {
         if unfinished.contents.len() < shape.fragmented_bytes() {
             return None;
         }
-        counters.udp_reassembled_packets.add(1);
+        counters.reassembled_packets.add(1);
         Some(mended(self.unfinished.remove(at)?.contents, shape))
     }
 
@@ -93,10 +93,10 @@ impl Reassembly {
         from: SocketAddr,
         former: Option<usize>,
         first: &Fragment,
-        counters: &Counters,
+        counters: &FragmentCounters,
     ) -> Option<usize> {
         if !begins_packet(first) {
-            counters.udp_fragments_dropped.add(1);
+            counters.dropped.add(1);
             return None;
         }
         let oldest = (self.unfinished.len() == UNFINISHED_PACKETS_MAX).then_some(0);
@@ -115,9 +115,9 @@ impl Reassembly {
         self.unfinished.iter().rposition(|each| each.from == from)
     }
 
-    fn drop_at(&mut self, place: Option<usize>, counters: &Counters) {
+    fn drop_at(&mut self, place: Option<usize>, counters: &FragmentCounters) {
         if let Some(lost) = place.and_then(|at| self.unfinished.remove(at)) {
-            counters.udp_fragments_dropped.add(lost.fragments as u64);
+            counters.dropped.add(lost.fragments as u64);
         }
     }
 }
@@ -183,8 +183,11 @@ mod tests {
     fn reassembled<'a>(
         datagrams: impl IntoIterator<Item = (u16, &'a Vec<u8>)>,
     ) -> (Vec<Vec<u8>>, u64) {
-        let (mut reassembly, counters, mut packets) =
-            (Reassembly::default(), Counters::default(), Vec::new());
+        let (mut reassembly, counters, mut packets) = (
+            Reassembly::default(),
+            FragmentCounters::default(),
+            Vec::new(),
+        );
         for (port, datagram) in datagrams {
             let fragment = Fragment::of(datagram).expect("a fragment");
             packets.extend(
@@ -198,7 +201,7 @@ mod tests {
                 .map(|each| each.contents.capacity());
             assert!(kept.sum::<usize>() <= REASSEMBLY_BYTES_MAX);
         }
-        (packets, counters.udp_fragments_dropped.get())
+        (packets, counters.dropped.get())
     }
 
     fn received(train: &[Vec<u8>]) -> Received {
@@ -213,7 +216,7 @@ mod tests {
 
     /// The packets that come of these datagrams of one sender, if the kernel combines so many at a time.
     fn from_trains(datagrams: &[Vec<u8>], at_a_time: usize) -> Vec<Vec<u8>> {
-        let (mut reassembly, counters) = (Reassembly::default(), Counters::default());
+        let (mut reassembly, counters) = (Reassembly::default(), FragmentCounters::default());
         let mut packets = Vec::new();
         for train in datagrams.chunks(at_a_time) {
             let mut received = received(train);
@@ -257,7 +260,7 @@ mod tests {
         let [datagrams, packets] = train(3_000, 3_000, 1_200);
         let mut received = received(&datagrams);
         let place = received.bytes.as_ptr();
-        let packet = Reassembly::default().next_packet(&mut received, &Counters::default());
+        let packet = Reassembly::default().next_packet(&mut received, &FragmentCounters::default());
         let packet = packet.expect("it is whole");
         assert_eq!((packet.as_ptr(), &packet[..]), (place, &packets[0][..]));
     }

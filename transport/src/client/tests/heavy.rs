@@ -24,9 +24,9 @@ fn reassembled(bytes: usize) -> u64 {
         let until = world.now + Duration::from_millis(2);
         world.run_until(|world| world.now >= until);
     }
-    assert_eq!(world.counters.udp_fragments_dropped.get(), 0);
+    assert_eq!(world.counters.fragments.dropped.get(), 0);
     assert!(world.counters.client_received.bytes.get() >= 490 * bytes as u64);
-    world.counters.udp_reassembled_packets.get()
+    world.counters.fragments.reassembled_packets.get()
 }
 
 #[test]

@@ -27,7 +27,8 @@ fn linked(mtu: usize, limits: Limits) -> World {
 
 /// Sends a frame of so many bytes every two milliseconds. Returns the number of packets that arrived in fragments.
 fn stream(world: &mut World, bytes: usize, time: Duration) -> u64 {
-    let reassembled = |world: &World| world.sum(|counters| counters.udp_reassembled_packets.get());
+    let reassembled =
+        |world: &World| world.sum(|counters| counters.fragments.reassembled_packets.get());
     let before = reassembled(world);
     for _ in 0..time.as_millis() / 2 {
         world.send_frame(0, 1, Lane::Data, bytes);
@@ -61,10 +62,7 @@ fn a_heavy_stream_has_large_packets_in_datagrams_that_its_path_carries() {
             "{large} packets for 100 frames"
         );
         assert_eq!(world.mtu(0, 1), found);
-        assert_eq!(
-            world.sum(|counters| counters.udp_fragments_dropped.get()),
-            0
-        );
+        assert_eq!(world.sum(|counters| counters.fragments.dropped.get()), 0);
         expect_nothing_is_missing(world);
     }
 }
@@ -100,10 +98,7 @@ fn they_are_not_tried_on_a_path_that_reorders() {
     let mut world = linked(1_472, Limits::default());
     world.path.jitter = Duration::from_micros(200);
     assert_eq!(stream(&mut world, HEAVY, 2 * SECOND), 0);
-    assert_eq!(
-        world.sum(|counters| counters.udp_fragments_dropped.get()),
-        0
-    );
+    assert_eq!(world.sum(|counters| counters.fragments.dropped.get()), 0);
     expect_nothing_is_missing(world);
 }
 
