@@ -17,6 +17,8 @@ use crate::wire::client::TransferRefusal;
 
 /// A leader gives way to the preferred one after this time, and tries again after the same time.
 pub const YIELD_AFTER_NS: u64 = 10_000_000_000;
+/// No stage takes more election timeouts, even if values are still being chosen. The intake may have been filled for a wider path.
+const TIMEOUTS_MAX: u64 = 3;
 
 /// What a leader knows about its successor.
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +48,8 @@ impl Handover {
     /// Whether this stage takes too long. The others would have elected a new leader by then if this one had died. Until `chosen_at`,
     /// clients were still being answered: a full intake alone takes about that long.
     pub fn is_overdue(&self, now: Time, chosen_at: Time, timers: &Timers) -> bool {
-        now.since(self.since.max(chosen_at)) >= timers.election_timeout_ns
+        let waited_ns = now.since(self.since.max(chosen_at));
+        waited_ns.max(now.since(self.since) / TIMEOUTS_MAX) >= timers.election_timeout_ns
     }
 }
 

@@ -316,21 +316,20 @@ fn a_successor_that_learns_of_its_removal_does_not_stand() {
 }
 
 #[test]
-fn a_handover_is_not_given_up_while_values_are_still_being_chosen() {
+fn a_handover_may_take_three_times_as_long_while_values_are_still_being_chosen() {
     let (mut one, own) = followed(config(3));
-    for _ in 0..3 {
-        one.step(Input::Entry(request(1).into()));
+    for _ in 0..6 {
+        one.step(Input::Entry(request(200_000).into()));
     }
     one.step(Input::HandOver(ReplicaId(3)));
-    for slot in 2..=4 {
+    let goes_on = [2, 3, 4, 5, 6].map(|slot| {
         one.now += 200 * MS;
         one.receive(3, following(own, slot - 1));
         one.tick();
-        one.disk();
         one.receive(3, accepted(own, slot));
-    }
-    assert_eq!(one.replica.commit_index().0, 4);
-    assert_eq!(one.replica.hands_over_to(), Some(ReplicaId(3)));
+        one.replica.hands_over_to().is_some()
+    });
+    assert_eq!(goes_on, [true, true, true, true, false]);
 }
 
 #[test]
