@@ -41,7 +41,8 @@ impl Replica {
                     .filter(|peer| suits(*peer).is_ok());
                 // Of those that are the first to acknowledge, the fastest.
                 let best = suitable.max_by_key(|peer| {
-                    let is_preferred = self.config.preferred_leader == Some(*peer);
+                    let is_preferred = self.config.preferred_leader == Some(*peer)
+                        && self.disk_works(now, leader, *peer);
                     let held = leader.acknowledged_by(*peer).min(commit_index);
                     (is_preferred, held, Reverse(leader.latency_ns(*peer)))
                 });
@@ -130,13 +131,18 @@ impl Replica {
             self.hand_over_for_disk(now);
         } else if now >= leader.yields_at
             && let Some(preferred) = self.config.preferred_leader
+            && self.disk_works(now, leader, preferred)
         {
-            // A disk that hangs is not worth an interruption every few seconds. One that is busy may never be idle.
-            let is_prompt = leader.acknowledged_by(preferred) >= self.expected_of(preferred, 1);
-            if is_prompt || owes_nothing(preferred, &self.election, now, &self.config) {
-                self.begin_handover(now, preferred);
-            }
+            self.begin_handover(now, preferred);
         }
+    }
+
+    /// Whether the disk of a peer is idle, or keeps up with a load. One that hangs would interrupt the clients in vain.
+    fn disk_works(&self, now: Time, leader: &Leader, peer: ReplicaId) -> bool {
+        let expected = self.expected_of(peer, 1);
+        let has_load = expected < self.slots.commit_index();
+        has_load && leader.acknowledged_by(peer) >= expected
+            || owes_nothing(peer, &self.election, now, &self.config)
     }
 
     /// Whether this leader will soon have to stop proposing or to step down, while the others choose values without its disk.

@@ -350,3 +350,19 @@ fn a_hanging_disk_is_excused_after_a_pause_and_causes_one_attempt() {
     assert_eq!(attempts, [0, 1, 1, 1]);
     assert!(one.replica.serves());
 }
+
+#[test]
+fn a_replica_whose_disk_hangs_is_not_preferred() {
+    let mut config = config(3);
+    config.preferred_leader = Some(ReplicaId(3));
+    let (mut one, own) = followed(config);
+    one.step(Input::Entry(request(1).into()));
+    one.receive(2, accepted(own, 2));
+    let mut owing = following(own, 2);
+    if let Message::Heartbeat(heartbeat) = &mut owing {
+        (heartbeat.stored, heartbeat.unsynced_bytes) = (Slot(1), 300);
+    }
+    one.receive(3, owing);
+    let successor = one.replica.successor(synod_engine::Time(one.now), None);
+    assert_eq!(successor, Ok(ReplicaId(2)));
+}
