@@ -2,12 +2,14 @@
 //! replies to deliver. `synod-transport` carries its frames over QUIC, the simulator over unreliable links.
 
 mod allowance;
+mod config;
 mod event;
 mod queries;
 mod routing;
 mod runs;
 mod session;
 
+pub use config::SessionConfig;
 pub use event::{Event, SessionCounters, SessionError, SubmitError};
 pub use runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};
-pub use session::{BUSY_NS_MAX, Session, SessionConfig};
+pub use session::{BUSY_NS_MAX, Session};

@@ -131,7 +131,7 @@ fn the_pause_that_a_busy_leader_asks_for_is_not_taken_for_its_silence() {
 /// Otherwise everything that waits would go out after each pause, only to be refused again.
 #[test]
 fn after_busy_no_more_is_on_the_way_than_was_taken_in_and_then_more_by_and_by() {
-    const RUN: u32 = 10_000;
+    const RUN: u32 = 6_000;
     let mut world = open_world();
     for _ in 0..10 {
         world.act(&Act::Submit(RUN));
@@ -228,7 +228,7 @@ fn waiting(world: &World, replica: u8) -> usize {
 /// Everything sent to a follower and back would be the last thing that a leader with a slow disk needs.
 #[test]
 fn a_leader_that_stalls_is_asked_again_for_the_oldest_request_only() {
-    const RUN: u32 = 10_000;
+    const RUN: u32 = 6_000;
     let mut world = open_world();
     for _ in 0..10 {
         world.act(&Act::Submit(RUN));

@@ -10,12 +10,14 @@ mod queries;
 
 use bytes::Bytes;
 
-use crate::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
+use crate::ids::{CommandNumber, ReplicaId, SessionId, Time};
 use crate::queue::Queue;
+use crate::sessions::SESSION_OUTSTANDING_MAX;
 use crate::wire::Frame;
-use crate::wire::client::{ClientMessage, ReadMode, ServerMessage};
+use crate::wire::client::{ClientMessage, ServerMessage};
 
 use super::allowance::Allowance;
+use super::config::SessionConfig;
 use super::event::{Event, SessionCounters, SessionError, SubmitError};
 use super::queries::PendingQueries;
 use super::routing::Routing;
@@ -26,28 +28,6 @@ pub use answers::BUSY_NS_MAX;
 
 /// The retry delay doubles up to this factor as long as nothing comes back.
 const RETRY_FACTOR_MAX: u64 = 8;
-
-/// The configuration of a session.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SessionConfig {
-    /// The replicas of the cluster.
-    pub replicas: ReplicaSet,
-    /// A secret from the system's random number generator. It opens the session, and anyone who knows it can use the
-    /// session.
-    pub token: u64,
-    /// Who answers the queries.
-    pub reads: ReadMode,
-    /// Maximum number of unanswered commands.
-    pub outstanding_max: u32,
-    /// Maximum bytes of one run of commands or queries, with the header of its request. It must not exceed the `request_bytes_max` of the replicas,
-    /// which is [`REQUEST_BYTES_MAX`](super::REQUEST_BYTES_MAX) by default.
-    pub request_bytes_max: usize,
-    /// If nothing comes back for this long, the oldest request is resent. A long one has at least the time that it takes at 4 Mbit/s.
-    /// Soon after a late reply, the time is doubled.
-    pub retry_after_ns: u64,
-    /// If a command is not answered within this time, it is reported as late.
-    pub deadline_ns: u64,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -165,7 +145,10 @@ impl Session {
         }
         let bytes = commands.len();
         self.check_length(bytes)?;
-        let commands_max = self.config.outstanding_max;
+        let commands_max = self
+            .config
+            .outstanding_max
+            .min(SESSION_OUTSTANDING_MAX as u32);
         let outstanding = self.outstanding() + u64::from(count);
         if outstanding > u64::from(commands_max)
             || self.runs.bytes() + bytes > OUTSTANDING_BYTES_MAX
@@ -195,7 +178,7 @@ impl Session {
     /// How many more commands can be sent at once. A busy leader takes in only so many, and others that are submitted
     /// wait here for those before them.
     pub fn room(&self) -> u64 {
-        let outstanding_max = u64::from(self.config.outstanding_max);
+        let outstanding_max = SESSION_OUTSTANDING_MAX.min(self.config.outstanding_max.into());
         let capacity = self.allowance.capacity.min(outstanding_max);
         capacity.saturating_sub(self.outstanding())
     }

@@ -248,8 +248,8 @@ fn a_session_that_had_to_wait_to_be_opened_has_its_full_room() {
 }
 
 /// A client with a session at replica 1.
-fn opened() -> Session {
-    let (mut client, leader) = (Session::new(config(ReadMode::Quorum)), ReplicaId(1));
+fn opened(config: SessionConfig) -> Session {
+    let (mut client, leader) = (Session::new(config), ReplicaId(1));
     let (now, session, token) = (Time(0), SessionId(9), TOKEN);
     client.on_connected(now, leader);
     client.on_message(now, leader, leads(1, 1));
@@ -269,7 +269,7 @@ fn reply(first: CommandNumber) -> ServerMessage {
 /// A replica would end the session for a longer one.
 #[test]
 fn no_request_exceeds_the_limit_by_its_header_or_by_merging() {
-    let (mut client, now) = (opened(), Time(0));
+    let (mut client, now) = (opened(config(ReadMode::Quorum)), Time(0));
     let longest = 1_000 - REQUEST_HEADER_BYTES;
     let are_taken = [longest + 1, longest, 500, 500].map(|bytes| {
         let mut run = (bytes as u32 - 4).to_le_bytes().to_vec();
@@ -283,7 +283,7 @@ fn no_request_exceeds_the_limit_by_its_header_or_by_merging() {
 /// As over a satellite, where each command was sent twice and had the other replicas called.
 #[test]
 fn a_leader_that_is_always_a_little_late_is_waited_for() {
-    let (mut client, mut now) = (opened(), Time(0));
+    let (mut client, mut now) = (opened(config(ReadMode::Quorum)), Time(0));
     let retries = [600, 600, 0, 600, 300, 300, 600].map(|latency_ms| {
         let first = client.submit(now, ONE, 1).unwrap();
         sent(&mut client, now);
@@ -316,11 +316,22 @@ fn queries_return_to_a_follower_that_was_late_and_later_each_time() {
 
 #[test]
 fn one_late_command_does_not_make_queries_patient_for_good() {
-    let (mut client, later) = (opened(), Time(5_000 * MS));
+    let (mut client, later) = (opened(config(ReadMode::Quorum)), Time(5_000 * MS));
     let first = client.submit(Time(0), ONE, 1).unwrap();
     sent(&mut client, Time(0));
     client.on_message(Time(600 * MS), ReplicaId(1), reply(first));
     client.query(later, ONE, 1).unwrap();
     sent(&mut client, later);
     assert_eq!(client.deadline(), Some(later.plus(500 * MS)));
+}
+
+#[test]
+fn no_more_commands_are_taken_than_a_replica_allows() {
+    let mut client = opened(SessionConfig {
+        outstanding_max: 100_000,
+        ..config(ReadMode::Quorum)
+    });
+    assert_eq!(client.room(), 65_536);
+    let taken = std::iter::from_fn(|| client.submit(Time(0), ONE, 1).ok());
+    assert_eq!(taken.count(), 65_536);
 }
