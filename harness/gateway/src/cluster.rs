@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_engine::machine::kv::{Outcome, Outcomes, Step, Steps, StepsReply, UnixMs};
+use synod_engine::wire::client::LENGTH_BYTES;
 use synod_transport::client::{OUTSTANDING_BYTES_MAX, SessionError};
 use synod_transport::{Client, ClientConfig, ClientError};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
@@ -61,7 +62,7 @@ impl<T> Room<T> {
 
     async fn enter(&self, bytes: usize) -> SemaphorePermit<'_> {
         // What surrounds a command when it is sent counts as well.
-        let kilobytes = (bytes >> 10) as u32 + 1;
+        let kilobytes = (LENGTH_BYTES + bytes).div_ceil(1 << 10) as u32;
         let entered = self.free.acquire_many(kilobytes).await;
         entered.expect("it is never closed")
     }
