@@ -1,7 +1,8 @@
 //! How far away the peers are. See docs/decisions/67-uneven-clusters.md.
 //!
-//! Nothing about safety depends on this. It only decides whom to ask, and how much delay to expect.
+//! Nothing about safety depends on this. It only decides whom to ask, how much delay to expect, and who wins a tie.
 
+use crate::config::Config;
 use crate::ids::{REPLICAS_MAX, ReplicaId};
 
 /// Shorter round trips limit no transfer, and on a busy machine their differences are mostly noise.
@@ -26,5 +27,13 @@ impl RoundTrips {
     pub fn is_near(&self, peer: ReplicaId, all: impl Iterator<Item = ReplicaId>) -> bool {
         let nearest_ns = all.map(|each| self.ns(each)).min();
         self.ns(peer) <= NEAR_NS + 2 * nearest_ns.unwrap_or(0)
+    }
+
+    /// Whether some voters are far away, and this replica has a quorum without them. Those that are down count, since they usually return.
+    pub fn is_central(&self, config: &Config) -> bool {
+        let peers = config.voters.without(config.replica);
+        let all = || peers.iter().map(|peer| self.ns(peer));
+        let near = all().filter(|ns| (1..=NEAR_NS).contains(ns)).count();
+        near + 1 >= config.quorums.connected() && all().any(|ns| ns > NEAR_NS)
     }
 }

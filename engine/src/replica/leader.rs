@@ -37,9 +37,11 @@ impl Replica {
     /// `successor_of`, if it is not zero, has asked for it, and has given up its lease as far as that says.
     pub(super) fn campaign(&mut self, now: Time, successor_of: Confirmation, out: &mut Output) {
         let seen = self.round_seen.max(self.acceptor.promised().round);
+        // A far replica often stands before it can know of this one, and would then lead slowly for good.
+        let rounds = 1 + u64::from(self.election.round_trips.is_central(&self.config));
         // When all rounds are used up, there can be no more candidates: having no leader is better than using a ballot
         // twice.
-        let Some(round) = seen.checked_add(1) else {
+        let Some(round) = seen.checked_add(rounds) else {
             return self.election.defer_campaign(now, &self.config);
         };
         self.counters.elections += 1;

@@ -40,9 +40,8 @@ fn busy(plan: Plan) -> World {
 }
 
 /// A cluster that has been at work for a while, and the follower beside its leader.
-fn at_work(plan: Plan) -> Result<(World, ReplicaId), Violation> {
-    let slowness = ROUND_TRIP_MS * MS / 2 / plan.links.delay_min_ns - 1;
-    let mut world = busy(plan);
+fn at_work(mut world: World) -> Result<(World, ReplicaId), Violation> {
+    let slowness = ROUND_TRIP_MS * MS / 2 / world.plan.links.delay_min_ns - 1;
     for near in followers(&world, FAR) {
         world.links.slow(FAR, near, slowness);
         world.links.slow(near, FAR, slowness);
@@ -73,7 +72,7 @@ fn lag_ms(world: &mut World, replica: ReplicaId) -> Result<u64, Violation> {
 #[test]
 fn a_far_replica_keeps_up_and_takes_the_place_of_the_near_one() {
     with_seeds(1, |seed| {
-        let (mut world, near) = at_work(plan(seed))?;
+        let (mut world, near) = at_work(busy(plan(seed)))?;
         let usual = operations_within(&mut world, 500)?;
         let lag_ms = lag_ms(&mut world, FAR)?;
         assert!(lag_ms < ROUND_TRIP_MS, "{lag_ms} ms");
@@ -91,7 +90,7 @@ fn a_far_replica_returns_from_fetching_to_its_stream() {
         let mut plan = plan(seed);
         plan.limits.cache_bytes_max = 256 << 10;
         plan.limits.fetch_bytes_max = 1 << 20;
-        let (mut world, _) = at_work(plan)?;
+        let (mut world, _) = at_work(busy(plan))?;
         world.crash(FAR);
         world.run_ms(1_000)?;
         world.start(FAR);
@@ -111,7 +110,7 @@ fn a_near_replica_catches_up_from_the_leader_beside_it() {
     with_seeds(1, |seed| {
         let mut plan = plan(seed);
         plan.limits.cache_bytes_max = 256 << 10;
-        let (mut world, near) = at_work(plan)?;
+        let (mut world, near) = at_work(busy(plan))?;
         world.crash(near);
         world.run_ms(3_000)?;
         world.start(near);
@@ -127,8 +126,21 @@ fn the_preferred_leader_takes_over_although_it_is_far_and_its_disk_is_never_idle
     with_seeds(1, |seed| {
         let mut plan = plan(seed);
         (plan.preferred_leader, plan.timers.thrift_ns) = (Some(FAR), 0);
-        let (mut world, _) = at_work(plan)?;
+        let (mut world, _) = at_work(busy(plan))?;
         world.limp(FAR, 200);
         world.run_until(9_000, "a handover", |world| world.serving() == Some(FAR))
+    });
+}
+
+#[test]
+fn the_near_replica_succeeds_a_dead_leader() {
+    with_seeds(10, |seed| {
+        let mut plan = plan(seed);
+        plan.reports_dead = seed % 2 == 0;
+        let (mut world, near) = at_work(World::new(plan))?;
+        let first = leader(&mut world)?;
+        world.crash(first);
+        assert_eq!(leader(&mut world)?, near, "seed {seed}");
+        Ok(())
     });
 }

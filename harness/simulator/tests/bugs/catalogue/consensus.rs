@@ -289,7 +289,7 @@ pub const BUGS: &[Bug] = &[
         BALLOTS,
         &[edit(
             LEADING,
-            "let Some(round) = «seen.checked_add(1)» else",
+            "let Some(round) = «seen.checked_add(rounds)» else",
             "{ let promised = self.acceptor.promised(); \
              let is_own = promised.replica == self.config.replica && promised.round == seen && seen > 0; \
              seen.checked_add(u64::from(!is_own)) }",
