@@ -10,6 +10,7 @@ mod lifetime;
 mod offers;
 mod orders;
 mod packets;
+mod paths;
 mod queries;
 mod reads;
 mod recovery;
@@ -179,6 +180,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         waits::BUGS,
         packets::BUGS,
         lifetime::BUGS,
+        paths::BUGS,
         orders::BUGS,
         offers::BUGS,
         reads::BUGS,
