@@ -5,6 +5,7 @@
 //! what no line covers.
 
 use crate::checked_values::CHECKED_BYTES_MAX;
+use crate::client::REQUEST_BYTES_MAX;
 use crate::config::{
     Config, FETCHES_PER_TURN_MAX, Limits, SNAPSHOT_PARTS_AHEAD, unsynced_with_promises_max,
 };
@@ -89,7 +90,8 @@ fn of_values(config: &Config) -> Lines {
 
 fn of_clients(limits: &Limits) -> Lines {
     // The last run may exceed the limit on queries. It costs the most if they are all empty.
-    let run = limits.request_bytes_max + limits.request_bytes_max / LENGTH_BYTES * QUERY_COST_BYTES;
+    let frame = limits.request_bytes_max.max(REQUEST_BYTES_MAX);
+    let run = frame + frame / LENGTH_BYTES * QUERY_COST_BYTES;
     vec![
         ("session_table", SESSIONS_MAX * SESSION_BYTES),
         ("reply_bytes_max", REPLY_BYTES_MAX),

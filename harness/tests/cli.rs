@@ -25,6 +25,7 @@ mod generator;
 mod histories;
 mod hosts;
 mod load;
+mod low_limits;
 mod machines_change;
 mod members;
 mod memory_settings;

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use synod_engine::client::REQUEST_BYTES_MAX;
 use synod_process::failure::usage;
 use synod_transport::{Inbox, Limits, QuicNetwork, Resolver, Terms, TransportConfig, mtu_of_paths};
 
@@ -78,7 +79,8 @@ fn fitted(mut limits: Limits, config: &ReplicaConfig) -> Limits {
         .limits
         .batch_bytes_max
         .max(engine.limits.fetch_bytes_max);
-    limits.request_bytes_max = framed(engine.limits.request_bytes_max);
+    // Only the engine can tell a client of a lower limit. One that is disconnected instead sends its request again and again.
+    limits.request_bytes_max = framed(engine.limits.request_bytes_max.max(REQUEST_BYTES_MAX));
     limits.frame_bytes_max = limits.frame_bytes_max.max(framed(of_peers));
     limits
 }
