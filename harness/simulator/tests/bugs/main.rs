@@ -51,14 +51,17 @@ const TESTS: [(&str, &[&str]); 5] = [
     ),
     (
         "synod-simulator",
-        &["synod_simulator", "checkers", "storms"],
+        &["synod_simulator", "checkers", "storms", "clusters"],
     ),
     (
         "synod-linearizability",
         &["synod_linearizability", "histories"],
     ),
     ("synod-storage", &["synod_storage", "snapshot_store", "wal"]),
-    ("synod-transport", &["synod_transport", "own_driver"]),
+    (
+        "synod-transport",
+        &["synod_transport", "own_driver", "network"],
+    ),
 ];
 
 fn switches() -> Result<BTreeMap<&'static str, Vec<Switch>>, String> {

@@ -22,6 +22,7 @@ mod storage;
 mod throttle;
 mod transfer;
 mod transport;
+mod uneven;
 mod voters;
 mod waits;
 
@@ -181,6 +182,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         packets::BUGS,
         lifetime::BUGS,
         paths::BUGS,
+        uneven::BUGS,
         orders::BUGS,
         offers::BUGS,
         reads::BUGS,
