@@ -90,7 +90,7 @@ def held(runs):
     victims = {90: "follower", 210: "leader", 330: "follower", 450: "leader"}
     faults = [word for second, who in victims.items() for word in ("--fault", f"kill {who} at {second}s for 1s")]
     result = runs.run(["--clients", 10_000, "--connections", 10_000, "--rate", 1000, *faults], seconds=600)
-    runs.failures[before:] = [problem for problem in runs.failures[before:] if "rate was not held" not in problem]
+    runs.excuse_rate(before)
     largest = [max(replica["memory_bytes"] for replica in minute["replicas"]) / 2**20 for minute in result["minutes"]]
     return {
         "lost, repeated or reordered": at_most(0, result["lost"] + result["duplicated"] + result["disordered"]),

@@ -30,6 +30,7 @@ from paths import paths
 from reference import reference
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, steady, steady_lingering
+from uneven import uneven
 
 TLS = ("raft-rs", "tls")
 # The key-value store, whose values have 100 bytes.
@@ -167,7 +168,7 @@ def narrow(runs):
     before = len(runs.failures)
     payload, packet = 1024, 1500
     result = runs.run(["--network", "narrow", "--rate", 3000, "--payload", payload], seconds=60)
-    runs.failures[before:] = [problem for problem in runs.failures[before:] if "rate was not held" not in problem]
+    runs.excuse_rate(before)
     counters = result["replica_counters"]
     # By QUIC, and by the leader, which sends each value to two followers.
     resent = counters["link_lost_packets"] * packet / counters["data_sent_bytes"] + counters["accepts_resent"] / (2 * counters["proposals"])
@@ -320,6 +321,7 @@ ROWS = [
     ("returns", "loopback, hundreds of clients come back at once", 10, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("paths", "reordering, short queues, losses and bursts", 20, paths),
+    ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
 

@@ -1,0 +1,32 @@
+"""The row of targets.py about clusters with one replica that is far away, or one disk that hangs."""
+
+from runs import p50, summary, throughput
+
+FAR = """places = 3
+links."1-3" = { delay_ms = 40 }
+links."2-3" = { delay_ms = 40 }
+"""
+LIGHT = ["--rate", 20_000]
+
+
+def uneven(runs):
+    """The two near replicas usually elect one of themselves before they hear the third. Freezing a disk needs root."""
+    file = runs.arguments.out / "far.toml"
+    file.write_text(FAR)
+    # A name, the load, the fault, and the seconds.
+    cases = [
+        ("the near follower dies", [*LIGHT, "--network", file], "kill follower at 4s for 5500ms", 10),
+        ("the near leader dies", [*LIGHT, "--network", file], "kill leader at 1s", 10),
+        ("all paths become longer", LIGHT, "delay 40ms at 500ms for 7s", 8),
+        ("the leader's disk hangs", ["--rate", 100_000], "freeze leader at 500ms for 2500ms", 4),
+        ("the same at full load", [], "freeze leader at 500ms for 2500ms", 4),
+    ]
+    figures, before = {}, len(runs.failures)
+    for name, load, fault, seconds in cases:
+        (results,) = runs.several([*load, "--segment-mib", 64, "--fault", fault], seconds=seconds, warmup=1)
+        figures[f"{name}: gap, ms"] = summary(result["faults"][0].get("gap_ms") or 0 for result in results)
+        figures[f"{name}: commands/s"] = summary(round(throughput(result)) for result in results)
+        figures[f"{name}: p50, ms"] = summary(p50(result) / 1000 for result in results)
+    # A rate that was not held during a fault shows in the figures.
+    runs.excuse_rate(before)
+    return figures
