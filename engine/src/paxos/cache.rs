@@ -46,10 +46,9 @@ impl PeerCommitIndexes {
         commit_index: Slot,
         acknowledged: impl Fn(ReplicaId) -> Slot,
     ) -> u64 {
-        let reported = |peer| self.of(peer).map_or(Slot::ZERO, |heard| heard.commit_index);
         let known = peers
             .iter()
-            .map(|peer| reported(peer).max(acknowledged(peer)));
+            .map(|peer| self.reported(peer).max(acknowledged(peer)));
         let lowest = known.fold(commit_index, Slot::min);
         (commit_index.0 - lowest.0).min(CACHE_SLOTS_MAX)
     }
@@ -68,6 +67,11 @@ impl PeerCommitIndexes {
     /// Whether this peer, at its last heartbeat, had come as far as this replica had at the one before.
     pub fn keeps_up(&self, peer: ReplicaId) -> bool {
         self.of(peer).is_some_and(|heard| heard.keeps_up)
+    }
+
+    /// What this peer has last reported.
+    pub fn reported(&self, peer: ReplicaId) -> Slot {
+        self.of(peer).map_or(Slot::ZERO, |heard| heard.commit_index)
     }
 
     fn of(&self, peer: ReplicaId) -> Option<Heard> {

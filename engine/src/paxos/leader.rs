@@ -49,7 +49,7 @@ pub struct Leader {
     /// From proposal to choice.
     flow: Flow,
     thrift: Option<Thrift>,
-    /// When something was last chosen, or when this leadership began.
+    /// When something was last chosen, a replica that is needed came closer, or this leadership began.
     progress_at: Time,
     pub slot_rate: SlotRate,
     pub gathering: Gathering,
@@ -103,6 +103,10 @@ impl Leader {
 
     pub fn progress_at(&self) -> Time {
         self.progress_at
+    }
+
+    pub fn note_progress(&mut self, now: Time) {
+        self.progress_at = self.progress_at.max(now);
     }
 
     /// How long values have been in flight without any being chosen.

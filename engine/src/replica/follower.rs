@@ -233,15 +233,7 @@ impl Replica {
         let ballot = heartbeat.ballot;
         let commit_index = heartbeat.commit_index;
         self.see_ballot(ballot);
-        let own = self.slots.commit_index();
-        self.peer_commit_indexes
-            .observe(now, from, commit_index, own);
-        // A replica that is being added has no vote until it has fetched what follows its snapshot.
-        self.retention.observe_peer(now, from, commit_index);
-        self.review_throttle(now, from, &heartbeat);
-        if !self.config.voters.contains(from) {
-            self.nonvoters.on_heartbeat(now, from, &heartbeat);
-        }
+        self.note_standing(now, from, &heartbeat);
         match heartbeat.role {
             // It has no vote and no connection that a leader could rely on.
             HeartbeatRole::Readmitting { incarnation } => {
@@ -292,6 +284,20 @@ impl Replica {
             | HeartbeatRole::Leaderless
             | HeartbeatRole::Readmitting { .. }
             | HeartbeatRole::Newcomer => {}
+        }
+    }
+
+    /// Notes how far a peer has come, whether or not it has a vote.
+    fn note_standing(&mut self, now: Time, from: ReplicaId, heartbeat: &Heartbeat) {
+        let (commit_index, own) = (heartbeat.commit_index, self.slots.commit_index());
+        self.wait_for_laggard(now, from, commit_index);
+        self.peer_commit_indexes
+            .observe(now, from, commit_index, own);
+        // A replica that is being added has no vote until it has fetched what follows its snapshot.
+        self.retention.observe_peer(now, from, commit_index);
+        self.review_throttle(now, from, heartbeat);
+        if !self.config.voters.contains(from) {
+            self.nonvoters.on_heartbeat(now, from, heartbeat);
         }
     }
 

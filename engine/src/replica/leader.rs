@@ -390,6 +390,25 @@ impl Replica {
         }
     }
 
+    /// A voter has come as far as `reached`. If no quorum can do without those who are catching up, their progress is this leader's:
+    /// another one would have to wait for them too, and each election interrupts them.
+    pub(super) fn wait_for_laggard(&mut self, now: Time, peer: ReplicaId, reached: Slot) {
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        let (config, known) = (&self.config, &self.peer_commit_indexes);
+        let commit_index = self.slots.commit_index();
+        let gains = known.reported(peer) < reached && reached < commit_index;
+        let is_current = |id: &_| *id == config.replica || known.reported(*id) >= commit_index;
+        let current = config.voters.iter().filter(is_current).collect();
+        if gains
+            && config.voters.contains(peer)
+            && self.election.count_connected(now, config, current) < config.quorums.accept.into()
+        {
+            leader.note_progress(now);
+        }
+    }
+
     /// Whether the others could elect a leader and choose values without this replica's disk, and are idle.
     pub(super) fn others_keep_up(&self, now: Time) -> bool {
         let expected = |peer| self.expected_of(peer, 1);

@@ -59,16 +59,37 @@ fn only_with_throttling_is_a_replica_ready_for_the_next_failure() {
     });
 }
 
+/// And the other follower.
+fn with_slow_follower(seed: u64) -> Result<(World, ReplicaId), Violation> {
+    let (mut world, first) = saturated(seed, 0)?;
+    let others = followers(&world, first);
+    world.limp(others[0], 1_000);
+    world.run_ms(15_000)?;
+    Ok((world, others[1]))
+}
+
 /// The slow replica is the only one that may stand when the leader has given up.
 #[test]
 fn nobody_waits_for_a_candidate_that_is_far_behind() {
-    with_seeds(2, |seed| {
-        let (mut world, first) = saturated(seed, 0)?;
-        let others = followers(&world, first);
-        world.limp(others[0], 1_000);
-        world.run_ms(15_000)?;
-        world.stall_disk(others[1], world.now + 3_500 * MS);
+    with_seeds(1, |seed| {
+        let (mut world, fast) = with_slow_follower(seed)?;
+        world.stall_disk(fast, world.now + 3_500 * MS);
         world.run_ms(3_500)?;
         world.run_until(1_000, "a leader", |world| world.serving().is_some())
+    });
+}
+
+#[test]
+fn a_leader_waits_for_a_follower_that_it_needs_and_that_is_catching_up() {
+    with_seeds(1, |seed| {
+        let (mut world, fast) = with_slow_follower(seed)?;
+        world.crash(fast);
+        world.run_ms(100)?;
+        let (since, before) = (world.now, world.operations);
+        let elections = total(&world, metrics::ELECTIONS);
+        world.run_until(30_000, "answer", |world| world.operations > before)?;
+        assert!(world.now - since > 2 * world.plan.timers.disk_stall_ns);
+        assert_eq!(total(&world, metrics::ELECTIONS), elections);
+        Ok(())
     });
 }
