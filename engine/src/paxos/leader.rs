@@ -290,6 +290,8 @@ impl Leader {
         self.tally.acknowledge(from, through);
         if let Some(peer) = self.peer_mut(from) {
             peer.acknowledged(now, through);
+            // It has fetched the others.
+            peer.next = peer.next.max(through.next());
         }
         self.tally.chosen(config.voters, config.quorums.accept)
     }

@@ -441,3 +441,12 @@ fn a_stream_pauses_when_what_got_lost_is_gone_from_memory() {
         Some(8)
     );
 }
+
+#[test]
+fn a_stream_skips_what_its_peer_has_fetched_and_acknowledged() {
+    let config = config();
+    let mut leader = Leader::new(leads(), &config, Time(0), Slot(10), Slot(10));
+    leader.stream_from(Time(0), TWO, Slot(4));
+    leader.on_accepted(Time(1), TWO, Slot(7), &config);
+    assert_eq!(leader.next_for(&config, &slots(9, 4)), Some((TWO, Slot(8))));
+}
