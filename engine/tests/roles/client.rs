@@ -1,5 +1,7 @@
 //! A client whose replicas send it away.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use synod_engine::client::{Session, SessionConfig};
 use synod_engine::ids::{CommandNumber, ReplicaId, ReplicaSet, SessionId, Slot, Time};
@@ -334,4 +336,43 @@ fn no_more_commands_are_taken_than_a_replica_allows() {
     assert_eq!(client.room(), 65_536);
     let taken = std::iter::from_fn(|| client.submit(Time(0), ONE, 1).ok());
     assert_eq!(taken.count(), 65_536);
+}
+
+/// Each reply takes so long to arrive, and the leader repeats it for each copy of its request.
+#[test]
+fn copies_of_slow_replies_do_not_pile_up() {
+    for (reply_ms, answered_min) in [(800, 70), (3_000, 4)] {
+        let (mut client, mut path) = (opened(config(ReadMode::Quorum)), VecDeque::new());
+        client.on_connected(Time(0), ReplicaId(2));
+        let mut number = CommandNumber(0);
+        for ms in (0..60_000).step_by(100) {
+            let now = Time(ms * MS);
+            if path.front().is_some_and(|(due, _)| *due <= ms) {
+                client.on_message(now, ReplicaId(1), reply(path.pop_front().unwrap().1));
+            }
+            if client.outstanding() == 0 {
+                number = client.submit(now, ONE, 1).unwrap();
+            }
+            client.tick(now);
+            match sent(&mut client, now).last() {
+                Some(1) => {
+                    let free_at = path.back().map_or(ms, |(due, _)| *due);
+                    path.push_back((free_at + reply_ms, number));
+                }
+                Some(_) => {
+                    let refused = Refused {
+                        session: SessionId(9),
+                        expected: number,
+                        reason: Reason::NotLeader,
+                    };
+                    client.on_message(now, ReplicaId(2), ServerMessage::Refused(refused));
+                }
+                None => {}
+            }
+        }
+        assert!(
+            number.0 > answered_min && path.len() < 8,
+            "{number:?}, {path:?}"
+        );
+    }
 }

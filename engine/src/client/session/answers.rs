@@ -26,8 +26,13 @@ impl Session {
     pub(super) fn on_replies(&mut self, now: Time, mut replies: Replies) {
         let acknowledged = self.runs.acknowledged();
         let end = replies.first.plus(replies.count);
-        if self.id() != Some(replies.session) || end <= acknowledged || end > self.sent_below {
+        if self.id() != Some(replies.session) || end > self.sent_below {
             return;
+        }
+        if end <= acknowledged {
+            // The next replies wait behind such copies, and another request would only add to them.
+            self.slow_until = now.plus(self.config.retry_after_ns);
+            return self.wait_from(now);
         }
         if replies.first > acknowledged {
             // Earlier replies were lost with another connection, but the replicas still have them.
@@ -152,8 +157,12 @@ impl Session {
             }
             Reason::Gap => self.resend(now, refused.expected),
             Reason::NotLeader => {
-                let changed = self.routing.refused(from);
+                let (changed, factor) = (self.routing.refused(from), self.retry_factor);
                 self.redirected(now, changed);
+                if self.probing && self.routing.leader().is_some() {
+                    // It is sent back to the leader that was silent.
+                    self.retry_factor = factor;
+                }
             }
             Reason::UnknownSession if matches!(self.phase, Phase::Closing { .. }) => {
                 self.on_closed(refused.session);

@@ -78,7 +78,7 @@ pub const BUGS: &[Bug] = &[
         LINEARIZABLE,
         &[edit(
             ANSWERS,
-            "if «self.id() != Some(replies.session)» || end <= acknowledged",
+            "if «self.id() != Some(replies.session)» || end >",
             "false",
         )],
     ),
