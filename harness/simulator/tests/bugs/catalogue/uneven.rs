@@ -130,4 +130,27 @@ pub const BUGS: &[Bug] = &[
             "true",
         )],
     ),
+    Bug::tested(
+        "a leader gives up while its quorum catches up",
+        "elections prolong the outage",
+        (
+            "synod-simulator",
+            "a_leader_waits_for_a_follower_that_it_needs_and_that_is_catching_up",
+        ),
+        &[edit(
+            "engine/src/replica/leader.rs",
+            "«leader.note_progress(now);»",
+            "",
+        )],
+    ),
+    Bug::tested(
+        "a follower undoes the back-off",
+        "copies of slow replies pile up",
+        ("synod-engine", "copies_of_slow_replies_do_not_pile_up"),
+        &[edit(
+            "engine/src/client/session/answers.rs",
+            "self.retry_factor = «factor»;",
+            "1",
+        )],
+    ),
 ];
