@@ -254,11 +254,11 @@ impl Programs {
         }
     }
 
-    /// The tests of a package that fail with these switches, by their last names. No further program runs once one `suffices`, for
+    /// The tests of a package that match `filter` and fail with these switches, by their last names. No further program runs once one `suffices`, for
     /// it may hang.
     fn failing(
         &self,
-        package: &str,
+        (package, filter): (&str, &str),
         switches: &str,
         suffices: impl Fn(&str) -> bool,
     ) -> BTreeSet<String> {
@@ -266,7 +266,7 @@ impl Programs {
         for target in self.tests[package] {
             let program = self.test_program(target);
             let mut command = limited_test(program, switches, PATIENCE.as_secs());
-            let output = command.output().expect("a test program starts");
+            let output = command.arg(filter).output().expect("a test program starts");
             let text = String::from_utf8_lossy(&output.stdout);
             let names = text.lines().filter_map(|line| {
                 let name = line.strip_prefix("test ")?.strip_suffix(" ... FAILED")?;
@@ -284,22 +284,17 @@ impl Programs {
         failing
     }
 
-    /// Tests of a package that fail with this bug and pass without it, until the `expected` one has, or any if none is expected.
-    fn noticed_by(
-        &self,
-        number: usize,
-        package: &'static str,
-        expected: Option<&str>,
-    ) -> BTreeSet<String> {
+    /// Tests of a package that fail with this bug and pass without it, from the first program that has any.
+    fn noticed_by(&self, number: usize, package: &'static str) -> BTreeSet<String> {
         let control = {
             let mut known = self.failing.lock().expect("no hunter panics");
             let control = known.entry(package);
             control
-                .or_insert_with(|| self.failing(package, "", |_| false))
+                .or_insert_with(|| self.failing((package, ""), "", |_| false))
                 .clone()
         };
-        let suffices = |name: &str| !control.contains(name) && expected.is_none_or(|it| it == name);
-        let mut failing = self.failing(package, &number.to_string(), suffices);
+        let suffices = |name: &str| !control.contains(name);
+        let mut failing = self.failing((package, ""), &number.to_string(), suffices);
         failing.retain(|name| !control.contains(name));
         failing
     }
@@ -318,7 +313,7 @@ impl Programs {
             let folder = package.trim_start_matches("synod-");
             file.starts_with(&format!("{folder}/"))
         })?;
-        let test = self.noticed_by(number, package, None).pop_first()?;
+        let test = self.noticed_by(number, package).pop_first()?;
         Some(Verdict::FoundOtherwise {
             by: format!("`{test}`"),
             seed: None,
@@ -327,11 +322,14 @@ impl Programs {
     }
 
     fn by_tests(&self, number: usize, package: &'static str, expected: &str) -> Verdict {
-        let mut failing = self.noticed_by(number, package, Some(expected));
-        if failing.contains(expected) {
+        let fails = |switches: &str| {
+            let failing = self.failing((package, expected), switches, |_| true);
+            failing.contains(expected)
+        };
+        if fails(&number.to_string()) && !fails("") {
             return Verdict::FoundByTest;
         }
-        match failing.pop_first() {
+        match self.noticed_by(number, package).pop_first() {
             Some(by) => Verdict::FoundOtherwise {
                 by: format!("`{by}`"),
                 seed: None,
