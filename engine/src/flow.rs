@@ -31,8 +31,8 @@ const BYTES_MIN: usize = 64 << 10;
 const MEASURE_NS: u64 = 100_000_000;
 /// The highest rate and the shortest latency are forgotten after this time, so that a change of the path is noticed.
 const MEMORY_NS: u64 = 10_000_000_000;
-/// A latency that jumps by less than this part of the spare time still lets the limit grow.
-const JUMP_PART: u64 = 4;
+/// A latency that jumps by less than this still lets the limit grow. One that only doubles fits the limit, and may be due to losses.
+const JUMP_NS_MIN: u64 = SPARE_NS / 4;
 
 /// What a path has delivered lately, and how long that took.
 #[derive(Clone, Debug)]
@@ -40,8 +40,8 @@ pub struct Flow {
     latency: ShortestLatency,
     headroom: Headroom,
     jump: Jump,
-    /// Before this time, no other jump has the path drained.
-    jumps_from: Time,
+    /// When a jump last had the path drained, and the length that it suggested.
+    drained_for: (Time, u64),
     /// Bytes per second: the highest rate of the current period and of the previous one.
     rates: [Option<u64>; 2],
     period_began: Time,
@@ -50,6 +50,8 @@ pub struct Flow {
     measured_at: Time,
     /// The limit was reached, so that the rate is that of the path and not that of the load.
     was_full: bool,
+    /// The same for the measurement before.
+    was_full_before: bool,
     /// Some latency of this period was measured while the path had room.
     had_room: bool,
     /// Since when the path is being drained.
@@ -62,12 +64,13 @@ impl Default for Flow {
             latency: ShortestLatency::default(),
             headroom: Headroom::default(),
             jump: Jump::default(),
-            jumps_from: Time(0),
+            drained_for: (Time(0), 0),
             rates: [None; 2],
             period_began: Time(0),
             bytes: 0,
             measured_at: Time(0),
             was_full: false,
+            was_full_before: false,
             had_room: true,
             draining_since: None,
         }
@@ -122,23 +125,24 @@ impl Flow {
             self.rates[0] = self.rates[0].max(Some(rate));
         }
         self.had_room |= !self.was_full;
-        self.was_full = false;
+        self.was_full_before = std::mem::take(&mut self.was_full);
         self.bytes = 0;
         self.measured_at = now;
     }
 
     fn follow_jump(&mut self, now: Time, latency_ns: u64) {
         let shortest_ns = self.latency.shortest_ns();
-        let step_ns = shortest_ns.max(SPARE_NS) / JUMP_PART;
+        let step_ns = shortest_ns.max(JUMP_NS_MIN);
         let Some(length_ns) = self.jump.observe(now, latency_ns, (shortest_ns, step_ns)) else {
             return;
         };
-        if self.was_full {
-            if now < self.jumps_from {
+        if self.was_full || self.was_full_before {
+            let (at, before_ns) = self.drained_for;
+            if now.since(at) < MEMORY_NS && length_ns < 2 * before_ns {
                 return;
             }
             // It may be a queue after all. Then the empty path shows a shorter latency again.
-            (self.draining_since, self.jumps_from) = (Some(now), now.plus(MEMORY_NS));
+            (self.draining_since, self.drained_for) = (Some(now), (now, length_ns));
         }
         self.latency = ShortestLatency {
             current_ns: Some(length_ns),
@@ -343,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_that_looks_like_that_is_drained_once() {
+    fn a_queue_that_looks_like_that_is_drained_once_and_hides_no_larger_jump() {
         let (mut flow, mut drains) = (Flow::default(), 0);
         flow.delivered(Time(0), 100, MS);
         for round in 0..100 {
@@ -353,6 +357,11 @@ mod tests {
             flow.delivered(Time((round + 1) * 50 * MS), VALUE_BYTES, latency_ns);
         }
         assert_eq!((drains, flow.shortest_latency_ns()), (1, MS));
+        for round in 26..30 {
+            flow.note_full(Time((round - 1) * 200 * MS));
+            flow.delivered(Time(round * 200 * MS), VALUE_BYTES, 200 * MS);
+        }
+        assert_eq!(flow.shortest_latency_ns(), 200 * MS);
     }
 
     #[test]
