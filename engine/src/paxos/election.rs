@@ -322,6 +322,15 @@ impl Election {
         both_ways.count() + usize::from(of.contains(config.replica))
     }
 
+    /// Whether some peer hears a voter to which this replica is not connected.
+    pub fn others_hear_more(&self, now: Time, config: &Config) -> bool {
+        self.fresh(now, config).any(|(_, heartbeat)| {
+            let heard = heartbeat.heard_from.iter();
+            let voters: ReplicaSet = heard.filter(|id| config.voters.contains(*id)).collect();
+            self.count_connected(now, config, voters) < voters.len()
+        })
+    }
+
     /// Whether any replica that is heard leads, or hears a leader, at `promised` or above. Those that still follow this replica have yet to
     /// notice that it has stepped down, and would answer nobody else.
     fn vetoed(&self, now: Time, config: &Config, promised: Ballot) -> bool {

@@ -403,6 +403,7 @@ impl Replica {
         let current = config.voters.iter().filter(is_current).collect();
         if gains
             && config.voters.contains(peer)
+            && !self.election.others_hear_more(now, config)
             && self.election.count_connected(now, config, current) < config.quorums.accept.into()
         {
             leader.note_progress(now);

@@ -93,3 +93,15 @@ fn a_leader_waits_for_a_follower_that_it_needs_and_that_is_catching_up() {
         Ok(())
     });
 }
+
+#[test]
+fn it_does_not_wait_if_another_leader_might_reach_more_replicas() {
+    with_seeds(1, |seed| {
+        let (mut world, fast) = with_slow_follower(seed)?;
+        let first = leader(&mut world)?;
+        world.links.cut(first, fast);
+        world.run_ms(2_500)?;
+        assert_eq!(world.counter(first, metrics::PROGRESS_STALLS), 1);
+        Ok(())
+    });
+}
