@@ -76,8 +76,8 @@ pub struct ClientConfig {
     pub reads: ReadMode,
     /// The maximum number of commands that have no reply, or whose reply has not been taken yet.
     pub outstanding_max: u32,
-    /// The maximum bytes of one command or run, with its lengths and the header of its request: [`REQUEST_BYTES_MAX`], unless all replicas have a
-    /// higher `request_bytes_max`. A replica closes the connection of a client that exceeds its limit.
+    /// The maximum bytes of one command or run, with its lengths and the header of its request: [`REQUEST_BYTES_MAX`], unless the replicas have
+    /// another `request_bytes_max`. A replica ends the session or the connection of a client that exceeds its limit.
     pub request_bytes_max: usize,
     /// The largest UDP payload that path discovery tries. It does not limit what replicas send, which discover their paths themselves.
     pub mtu_max: u16,
