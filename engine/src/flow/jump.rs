@@ -18,6 +18,7 @@ struct Rise {
     at: Time,
     /// It is over when a latency is as short as this.
     floor_ns: u64,
+    /// Of what was sent since. Earlier bytes may have had a part of the old path.
     shortest_ns: u64,
 }
 
@@ -38,13 +39,16 @@ impl Jump {
             self.rise.get_or_insert(Rise {
                 at: now,
                 floor_ns,
-                shortest_ns: latency_ns,
+                shortest_ns: u64::MAX,
             });
         }
         self.rise.take_if(|rise| latency_ns <= rise.floor_ns);
         let rise = self.rise.as_mut()?;
-        rise.shortest_ns = latency_ns.min(rise.shortest_ns);
-        let has_lasted = now.since(rise.at) >= LASTS_NS.max(2 * rise.shortest_ns);
+        let lasted_ns = now.since(rise.at);
+        if latency_ns <= lasted_ns {
+            rise.shortest_ns = latency_ns.min(rise.shortest_ns);
+        }
+        let has_lasted = lasted_ns >= LASTS_NS && lasted_ns / 2 >= rise.shortest_ns;
         self.rise
             .take_if(|_| has_lasted)
             .map(|rise| rise.shortest_ns)
@@ -60,7 +64,7 @@ mod tests {
     #[test]
     fn only_a_rise_that_is_sudden_and_lasts_is_a_jump() {
         for (latencies_ms, expected) in [
-            ([1, 90, 70, 80, 80, 80], vec![(4, 70)]),
+            ([1, 40, 80, 70, 80, 80], vec![(4, 70)]),
             ([1, 20, 20, 20, 20, 20], vec![(3, 20)]),
             ([10, 20, 70, 70, 70, 70], vec![(5, 70)]),
             ([10, 20, 50, 50, 50, 50], vec![]),
