@@ -88,9 +88,11 @@ impl Fetches {
         if let Some(at) = self.ranges.iter().position(silent) {
             self.repeated_at = Some(now);
             let range = self.ranges.remove(at)?;
+            // A snapshot may have covered its beginning, for which a source would only offer that snapshot again.
+            let from = range.from.max(held.next());
             return Some(FetchRange {
-                from: range.from,
-                through: range.through.min(goal).max(range.from),
+                from,
+                through: range.through.min(goal).max(from),
                 except: Some(range.source),
             });
         }
@@ -295,5 +297,19 @@ impl Fetches {
 impl Default for Fetches {
     fn default() -> Fetches {
         Fetches::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_request_leaves_out_what_is_held_by_now() {
+        let mut fetches = Fetches::new();
+        let first = fetches.next(Time(0), Slot(4), Slot(182), 4).unwrap();
+        fetches.asked(first, ReplicaId(2), Time(10));
+        let again = fetches.next(Time(10), Slot(162), Slot(238), 4).unwrap();
+        assert_eq!((again.from, again.through), (Slot(163), Slot(182)));
     }
 }

@@ -153,6 +153,12 @@ const REGRESSIONS: &[Regression] = &[
         replicas: DEFAULT,
         cause: "A TakeOver was two seconds late. It had arrived and was not read yet when the checker began to count elections.",
     },
+    Regression {
+        seed: 550,
+        replicas: DEFAULT,
+        cause: "A snapshot covered the beginning of an open request for slots. That was repeated as it was, and answered with the \
+                same snapshot for ever (paxos/fetches.rs: a_repeated_request_leaves_out_…).",
+    },
 ];
 
 #[test]
