@@ -19,6 +19,7 @@ const RARE: &[&str] = &[
     "executed-in-part",
     "behind-a-gap",
     "session-over",
+    "value-malformed",
     "disk-stall",
     "progress-stall",
     "disk-handover",
