@@ -38,8 +38,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/paxos/leader/peer.rs",
-            "now.since(sent.at)«.max(self.round_trip_ns)»",
-            "",
+            "now.since(sent.at).max(«self.round_trip_ns»)",
+            "0",
         )],
     ),
     Bug::tested(
