@@ -147,7 +147,7 @@ async fn every_short_header_for_a_client_has_its_fixed_bit() {
 async fn a_client_on_the_same_machine_is_sent_no_probes_of_the_packet_size() {
     let answers = answers_to_commands().await;
     assert!(
-        answers.iter().all(|(_, bytes)| *bytes < 10_000),
+        answers.iter().all(|(_, bytes)| *bytes < 4_000),
         "{answers:?}"
     );
 }

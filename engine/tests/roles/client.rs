@@ -376,3 +376,15 @@ fn copies_of_slow_replies_do_not_pile_up() {
         );
     }
 }
+
+#[test]
+fn replies_to_another_session_answer_nothing() {
+    let mut client = opened(config(ReadMode::Quorum));
+    let mut other = reply(client.submit(Time(0), ONE, 1).unwrap());
+    sent(&mut client, Time(0));
+    if let ServerMessage::Replies(replies) = &mut other {
+        replies.session = SessionId(8);
+    }
+    client.on_message(Time(0), ReplicaId(1), other);
+    assert_eq!(client.outstanding(), 1);
+}

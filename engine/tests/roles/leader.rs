@@ -5,6 +5,7 @@ use synod_engine::ids::{Ballot, Lsn, ReplicaId, ReplicaSet, Slot, Time};
 use synod_engine::message::{Heartbeat, HeartbeatRole, Value};
 use synod_engine::output::Output;
 use synod_engine::paxos::leader::Leader;
+use synod_engine::paxos::round_trips::RoundTrips;
 use synod_engine::paxos::slots::Slots;
 
 use super::{ballot, no_slots};
@@ -449,4 +450,15 @@ fn a_stream_skips_what_its_peer_has_fetched_and_acknowledged() {
     leader.stream_from(Time(0), TWO, Slot(4));
     leader.on_accepted(Time(1), TWO, Slot(7), &config);
     assert_eq!(leader.next_for(&config, &slots(9, 4)), Some((TWO, Slot(8))));
+}
+
+#[test]
+fn no_value_is_believed_to_take_less_than_a_round_trip() {
+    let (config, mut round_trips) = (config(), RoundTrips::default());
+    let mut leader = leader(&config);
+    round_trips.set(TWO, 80 * MS);
+    leader.follow_round_trips(&round_trips);
+    let (slot, _) = leader.propose(Time(0), 10, &config);
+    leader.on_accepted(Time(MS), TWO, slot, &config);
+    assert_eq!(leader.latency_ns(TWO), 80 * MS);
 }

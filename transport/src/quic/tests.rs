@@ -208,7 +208,9 @@ fn a_loss_soon_after_another_one_shows_without_the_delay_of_acknowledgements() {
     request(&mut pair, 0);
     for _ in 0..2 {
         assert_eq!([100; 2].map(|lost| request(&mut pair, lost).0), [6, 1]);
-        assert_eq!(request(&mut pair, 0), (0, 2), "no probe is sent in vain");
+        // The first packets after a gap are acknowledged at once anyway.
+        let later = [0; 5].map(|lost| request(&mut pair, lost));
+        assert_eq!(later, [(0, 2); 5], "no probe is sent in vain");
         pair.run(5 * SECOND / 4);
     }
     // ACK_FREQUENCY with 25 ms, as a replica with a crowd sends it.

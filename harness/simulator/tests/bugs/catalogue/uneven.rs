@@ -31,10 +31,10 @@ pub const BUGS: &[Bug] = &[
     ),
     Bug::tested(
         "a fetched slot measures the path",
-        "the stream to a far peer never catches up",
+        "the window of a far peer becomes too small",
         (
-            "synod-simulator",
-            "a_far_replica_returns_from_fetching_to_its_stream",
+            "synod-engine",
+            "no_value_is_believed_to_take_less_than_a_round_trip",
         ),
         &[edit(
             "engine/src/paxos/leader/peer.rs",
