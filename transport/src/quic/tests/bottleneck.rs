@@ -133,6 +133,11 @@ impl Bottleneck {
         took_ns as f64 / self.link.round_trip_ns as f64
     }
 
+    /// How many packets of its last burst the first sender has lost.
+    pub fn lost(&self) -> u64 {
+        self.senders[0].packets.lost
+    }
+
     /// The size of the first sender's packets.
     pub fn mtu(&self) -> u16 {
         self.senders[0].recovery.size.mtu()

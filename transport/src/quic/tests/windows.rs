@@ -130,3 +130,21 @@ fn a_route_that_has_become_longer_is_soon_used_again() {
     let [_, outcome] = [2_000; 2].map(|ms| bottleneck.saturate(ms));
     assert!(outcome.used > 0.9, "{outcome:?}");
 }
+
+#[test]
+fn bursts_after_pauses_fit_into_a_queue_that_has_overflowed() {
+    let mut bottleneck = Bottleneck::new(
+        Link {
+            queue_ns: 2 * MS,
+            ..LINK
+        },
+        1,
+    );
+    bottleneck.saturate(3_000);
+    bottleneck.burst(0);
+    let lost = [50; 5].map(|packets| {
+        bottleneck.burst(packets);
+        bottleneck.lost()
+    });
+    assert_eq!(lost, [0; 5]);
+}

@@ -45,7 +45,10 @@ pub const BUGS: &[Bug] = &[
     Bug::tested(
         "bursts stay long on a congested path",
         "each of them overflows a short queue",
-        ("synod-transport", "a_link_with_a_short_queue_is_kept_busy"),
+        (
+            "synod-transport",
+            "bursts_after_pauses_fit_into_a_queue_that_has_overflowed",
+        ),
         &[edit(
             "transport/src/quic/recovery.rs",
             "true => «Burst::SHORT»",
