@@ -199,6 +199,18 @@ fn what_all_replicas_hold_is_seen_and_survives_the_leader() {
 }
 
 #[test]
+fn packets_wait_for_links_that_become_narrow() {
+    let mut flags = vec!["--seconds", "2", "--warmup", "1", "--payload", "8192"];
+    flags.extend(["--outstanding", "8", "--fault", "narrow all at 0s for 2s"]);
+    let Some(result) = clean_on_network(&flags) else {
+        return;
+    };
+    assert_eq!(result["faults"][0]["took_effect"], true);
+    let waited = &result["link_report"]["lateness"]["delayed"];
+    assert!(waited.as_u64() > Some(0), "{waited}");
+}
+
+#[test]
 fn several_faults_are_done_in_order_and_each_is_told() {
     let result = clean_on_network(&[
         "--seconds",

@@ -90,6 +90,8 @@ pub enum Verb {
     Mute,
     /// Packets from and to the replica wait, and then arrive all at once.
     Hold,
+    /// Its links to the other replicas carry 10 Mbit/s each way.
+    Narrow,
     /// 5,000 first packets of handshakes a second arrive at its port, and no handshake is completed.
     Flood,
     /// A hundred clients connect to it at the same moment and leave, twice a second.
@@ -129,7 +131,7 @@ pub enum Lane {
 
 impl Verb {
     /// With the words that older scripts have.
-    const NAMES: [(Verb, &'static str); 22] = [
+    const NAMES: [(Verb, &'static str); 23] = [
         (Verb::Kill, "kill"),
         (Verb::Terminate, "terminate"),
         (Verb::Transfer, "transfer"),
@@ -148,6 +150,7 @@ impl Verb {
         (Verb::Deafen, "deafen"),
         (Verb::Mute, "mute"),
         (Verb::Hold, "hold"),
+        (Verb::Narrow, "narrow"),
         (Verb::Flood, "flood"),
         (Verb::Flood, "crowd"),
         (Verb::ConnectStorm, "connect-storm"),
@@ -194,7 +197,10 @@ impl Verb {
 
     /// Whether links are impaired.
     pub fn is_of_links(self) -> bool {
-        matches!(self, Verb::Isolate | Verb::Deafen | Verb::Mute | Verb::Hold)
+        matches!(
+            self,
+            Verb::Isolate | Verb::Deafen | Verb::Mute | Verb::Hold | Verb::Narrow
+        )
     }
 }
 

@@ -35,6 +35,8 @@ pub struct Impairment {
     pub delay_ms: u64,
     /// Everything waits until this is over.
     pub held: bool,
+    /// It carries as little as the slowest Ethernet.
+    pub narrow: bool,
 }
 
 /// By link; the others are as they are without faults.
@@ -61,6 +63,7 @@ impl Impairment {
             duplicate_percent: self.duplicate_percent.max(other.duplicate_percent),
             delay_ms: self.delay_ms.max(other.delay_ms),
             held: self.held || other.held,
+            narrow: self.narrow || other.narrow,
         }
     }
 

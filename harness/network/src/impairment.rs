@@ -64,6 +64,16 @@ impl Impairment {
         }
     }
 
+    /// The same link with at most this rate.
+    #[must_use]
+    pub fn narrowed(self, mbit_per_s: f64) -> Impairment {
+        let usual = self.mbit_per_s.map_or(mbit_per_s, MegabitsPerSecond::get);
+        Impairment {
+            mbit_per_s: Some(MegabitsPerSecond::near(usual.min(mbit_per_s))),
+            ..self
+        }
+    }
+
     /// Fails if values that are possible alone make no sense together.
     pub fn check(&self) -> Result<(), String> {
         let loss = self.loss_percent.get() / 100.0;

@@ -290,7 +290,8 @@ impl Experiment {
             (Some(verb), _) if verb.is_of_callers() => {
                 Some("only ports of this machine are called")
             }
-            (Some(Verb::Hold), _) | (None, Action::Duplicate(_) | Action::Delay(_)) => {
+            (Some(Verb::Hold | Verb::Narrow), _)
+            | (None, Action::Duplicate(_) | Action::Delay(_)) => {
                 Some("the packet filter of a host drops packets, and does nothing else to them")
             }
             (None, Action::Loss(percent)) if *percent != FILTERED_LOSS_PERCENT => {

@@ -26,6 +26,7 @@ const CUT: Impairment = Impairment {
     duplicate_percent: 0,
     delay_ms: 0,
     held: false,
+    narrow: false,
 };
 
 pub struct NetworkLane<'a> {
@@ -114,7 +115,7 @@ impl<'a> NetworkLane<'a> {
         let of: fn(Affected) -> u64 = match &fault.action {
             Action::Loss(_) => |packets| packets.lost,
             Action::Duplicate(_) => |packets| packets.duplicated,
-            Action::Delay(_) => |packets| packets.delayed,
+            Action::Delay(_) | Action::Replicas(Verb::Narrow, _) => |packets| packets.delayed,
             Action::Replicas(Verb::Hold, _) => |packets| packets.held,
             _ => |packets| packets.cut,
         };
@@ -123,6 +124,7 @@ impl<'a> NetworkLane<'a> {
             Action::Duplicate(_) => "sent twice",
             Action::Delay(_) => "delayed",
             Action::Replicas(Verb::Hold, _) => "held",
+            Action::Replicas(Verb::Narrow, _) => "carried",
             _ => "dropped",
         };
         let count = of(now) - of(before);
@@ -235,12 +237,13 @@ fn impairments(
             only(CUT, &|(from, to)| is_named(to) && !is_named(from))
         }
         Action::Replicas(Verb::Mute, _) => only(CUT, &|(from, to)| is_named(from) && !is_named(to)),
-        Action::Replicas(Verb::Hold, _) => {
-            let held = Impairment {
-                held: true,
+        Action::Replicas(verb @ (Verb::Hold | Verb::Narrow), _) => {
+            let slow = Impairment {
+                held: *verb == Verb::Hold,
+                narrow: *verb == Verb::Narrow,
                 ..Impairment::default()
             };
-            only(held, &|(from, to)| is_named(from) || is_named(to))
+            only(slow, &|(from, to)| is_named(from) || is_named(to))
         }
         Action::Replicas(..) => only(CUT, &|(from, to)| is_named(from) || is_named(to)),
         Action::Partition(Partition::Sides(sides)) => {

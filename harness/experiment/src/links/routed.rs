@@ -12,6 +12,9 @@ use synod_records::links_report::{LinksReport, PacketLateness, Passed};
 
 use super::{Affected, Impairments, LinkId};
 
+/// What an interface carries that has fallen back to the lowest speed of Ethernet.
+const NARROW_MBIT_PER_S: f64 = 10.0;
+
 pub struct RoutedLinks {
     hosts: Rc<Hosts>,
     replicas: Vec<ReplicaId>,
@@ -27,7 +30,10 @@ impl RoutedLinks {
         let network = self.hosts.network();
         let worse = impairments.iter().map(|(link, fault)| {
             let (from, to) = ends(link);
-            let usual = network.between(from, to);
+            let mut usual = network.between(from, to);
+            if fault.narrow {
+                usual = usual.narrowed(NARROW_MBIT_PER_S);
+            }
             let worse = usual.worsened(
                 fault.cut,
                 fault.loss_percent,

@@ -316,6 +316,7 @@ A fault is ACTION at TIME [for TIME]; times count from the start of the measured
 \x20 isolate WHO         cuts all links between it and the other replicas\n\
 \x20 deafen|mute WHO     nothing arrives at it, or nothing that it sends arrives\n\
 \x20 hold WHO            its packets wait, and arrive all at once\n\
+\x20 narrow WHO          its links to the other replicas carry 10 Mbit/s\n\
 \x20 flood WHO           5,000 handshakes a second begin at its port, and none is completed\n\
 \x20 connect-storm WHO   a hundred clients connect to it at the same moment and leave, twice a second\n\
 \x20 slow-clients WHO    eight clients ask it again and again, and never read an answer\n\
