@@ -67,6 +67,8 @@ struct Link {
     data_cuts: u32,
     /// Delays are multiplied by this plus one.
     slowness: u64,
+    /// What it carries instead of what the plan says.
+    bytes_per_s: Option<u64>,
     clogged_until: u64,
     /// When everything sent so far has been carried, on a narrow link.
     busy_until: u64,
@@ -120,7 +122,7 @@ impl Link {
         bytes: usize,
         bytes_per_s: Option<u64>,
     ) -> Option<u64> {
-        let Some(bytes_per_s) = bytes_per_s.filter(|_| !self.healed) else {
+        let Some(bytes_per_s) = self.bytes_per_s.or(bytes_per_s).filter(|_| !self.healed) else {
             return Some(0);
         };
         let takes = bytes as u64 * 1_000_000_000 / bytes_per_s;
@@ -177,6 +179,12 @@ impl Links {
     /// Multiplies the delays in one direction by `slowness + 1`.
     pub fn slow(&mut self, from: ReplicaId, to: ReplicaId, slowness: u64) {
         self.link(from, to).slowness = slowness;
+    }
+
+    /// From now on, the link between two replicas carries so much each way.
+    pub fn narrow(&mut self, one: ReplicaId, other: ReplicaId, bytes_per_s: u64) {
+        self.link(one, other).bytes_per_s = Some(bytes_per_s);
+        self.link(other, one).bytes_per_s = Some(bytes_per_s);
     }
 
     /// The shortest ones that this replica could measure at present.

@@ -53,22 +53,6 @@ fn at_work(mut world: World) -> Result<(World, ReplicaId), Violation> {
     Ok((world, near))
 }
 
-fn operations_within(world: &mut World, ms: u64) -> Result<u64, Violation> {
-    let before = world.operations;
-    world.run_ms(ms)?;
-    Ok(world.operations - before)
-}
-
-/// How long a replica needs for what is chosen by now.
-fn lag_ms(world: &mut World, replica: ReplicaId) -> Result<u64, Violation> {
-    let (since, chosen) = (world.now, world.committed_through());
-    world.run_until(10_000, "catching up", |world| {
-        let driver = world.driver(replica);
-        driver.is_some_and(|driver| driver.state().applied() >= chosen)
-    })?;
-    Ok((world.now - since) / MS)
-}
-
 #[test]
 fn a_far_replica_keeps_up_and_takes_the_place_of_the_near_one() {
     with_seeds(1, |seed| {

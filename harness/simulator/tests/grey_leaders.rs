@@ -1,8 +1,6 @@
 //! Leaders that are heard and yet of no use, and leaders that were not run for a while.
 
-use synod_engine::ids::ReplicaId;
 use synod_engine::metrics;
-use synod_simulator::checker::Violation;
 use synod_simulator::swarm::Plan;
 use synod_simulator::world::World;
 
@@ -123,13 +121,6 @@ fn a_leader_alone_that_slept_notices_that_the_others_are_gone() {
     });
 }
 
-/// Its heartbeats go on.
-fn mute_values(world: &mut World, replica: ReplicaId) {
-    for other in world.replicas().filter(|other| *other != replica) {
-        world.links.cut_data(replica, other);
-    }
-}
-
 /// Each of them is heard by everybody, so that each can win; only the others can make progress.
 #[test]
 fn two_leaders_whose_values_get_through_to_nobody_do_not_take_turns() {
@@ -150,22 +141,6 @@ fn two_leaders_whose_values_get_through_to_nobody_do_not_take_turns() {
         );
         Ok(())
     });
-}
-
-/// The longest time without an answer within so many milliseconds.
-fn longest_gap_ms(world: &mut World, ms: u64) -> Result<u64, Violation> {
-    let (mut gap_ms, mut longest_ms) = (0, 0);
-    for _ in 0..ms / 10 {
-        let before = world.operations;
-        world.run_ms(10)?;
-        gap_ms = if world.operations == before {
-            gap_ms + 10
-        } else {
-            0
-        };
-        longest_ms = longest_ms.max(gap_ms);
-    }
-    Ok(longest_ms)
 }
 
 #[test]

@@ -95,3 +95,42 @@ pub fn total(world: &World, counter: &Metric) -> u64 {
     let each = world.replicas();
     each.map(|replica| world.counter(replica, counter)).sum()
 }
+
+/// Its heartbeats go on.
+pub fn mute_values(world: &mut World, replica: ReplicaId) {
+    for other in world.replicas().filter(|other| *other != replica) {
+        world.links.cut_data(replica, other);
+    }
+}
+
+/// The longest time without an answer within so many milliseconds.
+pub fn longest_gap_ms(world: &mut World, ms: u64) -> Result<u64, Violation> {
+    let (mut gap_ms, mut longest_ms) = (0, 0);
+    for _ in 0..ms / 10 {
+        let before = world.operations;
+        world.run_ms(10)?;
+        gap_ms = if world.operations == before {
+            gap_ms + 10
+        } else {
+            0
+        };
+        longest_ms = longest_ms.max(gap_ms);
+    }
+    Ok(longest_ms)
+}
+
+pub fn operations_within(world: &mut World, ms: u64) -> Result<u64, Violation> {
+    let before = world.operations;
+    world.run_ms(ms)?;
+    Ok(world.operations - before)
+}
+
+/// How long a replica needs for what is chosen by now.
+pub fn lag_ms(world: &mut World, replica: ReplicaId) -> Result<u64, Violation> {
+    let (since, chosen) = (world.now, world.committed_through());
+    world.run_until(10_000, "catching up", |world| {
+        let driver = world.driver(replica);
+        driver.is_some_and(|driver| driver.state().applied() >= chosen)
+    })?;
+    Ok((world.now - since) / MS)
+}
