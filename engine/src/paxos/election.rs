@@ -7,6 +7,7 @@
 //!
 //! A report that the leader's process has ended only shortens the silence after which it is given up, to a little more
 //! than the interval at which a leader is heard. So a false report deposes nobody who is at work.
+//! A leader that says itself that it has stepped down is not waited for at all.
 
 mod sources;
 
@@ -26,7 +27,7 @@ const PATIENCE_DOUBLINGS_MAX: u32 = 3;
 /// ended refuses them.
 const QUESTIONS_PER_HEARTBEAT: u64 = 4;
 
-/// When a leader's process has ended, everyone notices at about the same time, and candidacies may be this many times
+/// When a leader has stepped down or its process has ended, everyone notices at about the same time, and candidacies may be this many times
 /// closer together than after a timeout.
 const GONE_JITTER_SHARE: u64 = 16;
 
@@ -38,6 +39,8 @@ pub struct Election {
     leader: Option<(Ballot, Time)>,
     /// Whether that time was already extended once because this replica was suspended.
     leader_is_excused: bool,
+    /// The last ballot whose leader has said that it stepped down. Its Accepts may still arrive.
+    resigned: Ballot,
     /// When the last heartbeat was sent, and when to send the next one.
     heartbeat_sent_at: Time,
     heartbeat_at: Time,
@@ -83,6 +86,7 @@ impl Election {
             round_trips: RoundTrips::default(),
             leader: None,
             leader_is_excused: false,
+            resigned: Ballot::ZERO,
             heartbeat_sent_at: now,
             heartbeat_at: now,
             campaign_at,
@@ -172,6 +176,23 @@ impl Election {
         is_news
     }
 
+    /// The replica to which `ballot` belongs says that it does not lead. It never leads at that ballot again.
+    pub fn on_resigned(&mut self, now: Time, ballot: Ballot, promised: Ballot, config: &Config) {
+        if self.leader.take_if(|(led, _)| *led == ballot).is_none() {
+            return;
+        }
+        self.resigned = ballot;
+        // A successor rejects the leader before its own promise is durable, and so before it asks anybody.
+        let has_successor = promised > ballot
+            || self.present(now, config).any(|(_, heartbeat)| {
+                heartbeat.role == HeartbeatRole::Candidate && heartbeat.ballot > ballot
+            });
+        if !has_successor {
+            let range = config.timers.election_jitter_ns / GONE_JITTER_SHARE;
+            self.campaign_at = now.plus(self.random.below(range));
+        }
+    }
+
     /// Whether the process of this peer is said to have ended, and it has not been heard since.
     pub fn is_gone(&self, peer: ReplicaId) -> bool {
         self.gone.contains(peer)
@@ -188,6 +209,9 @@ impl Election {
 
     /// The leader of `ballot` has shown that it is alive.
     pub fn on_leader(&mut self, now: Time, ballot: Ballot, config: &Config) {
+        if ballot == self.resigned {
+            return;
+        }
         self.gone.remove(ballot.replica);
         self.leader = Some((ballot, now));
         self.leader_is_excused = false;
@@ -331,12 +355,11 @@ impl Election {
         })
     }
 
-    /// Whether any replica that is heard leads, or hears a leader, at `promised` or above. Those that still follow this replica have yet to
-    /// notice that it has stepped down, and would answer nobody else.
+    /// Whether any replica that is heard leads, or hears a leader, at `promised` or above. That includes those that still follow this
+    /// replica: their heartbeats may be old ones that a link has held up, and otherwise they learn of its end within a round trip.
     fn vetoed(&self, now: Time, config: &Config, promised: Ballot) -> bool {
-        let is_other = |ballot: Ballot| ballot >= promised && ballot.replica != config.replica;
         let mut heard = self.present(now, config);
-        heard.any(|(_, heartbeat)| is_other(heartbeat.ballot) && knows_leader(heartbeat.role))
+        heard.any(|(_, heartbeat)| heartbeat.ballot >= promised && knows_leader(heartbeat.role))
     }
 
     /// Whether to become a candidate now. If it is time but there is a reason not to, the next check is one heartbeat

@@ -259,14 +259,25 @@ impl Replica {
             .observe_commit_index(now, commit_index, self.slots.commit_index());
         let (role, led_at) = (heartbeat.role, self.election.led_at(from));
         self.election.on_heartbeat(now, from, heartbeat);
+        if role != HeartbeatRole::Leader {
+            return self.note_role(now, from, (role, ballot), commit_index);
+        }
+        self.on_leader_heartbeat(now, from, ballot, commit_index, out);
+        if led_at != Some(ballot) {
+            // Until it was established, it ignored such questions.
+            self.repeat_read_question(now, out);
+        }
+    }
+
+    /// What follows from the role of a peer that is no established leader.
+    fn note_role(
+        &mut self,
+        now: Time,
+        from: ReplicaId,
+        (role, ballot): (HeartbeatRole, Ballot),
+        commit_index: Slot,
+    ) {
         match role {
-            HeartbeatRole::Leader => {
-                self.on_leader_heartbeat(now, from, ballot, commit_index, out);
-                if led_at != Some(ballot) {
-                    // Until it was established, it ignored such questions.
-                    self.repeat_read_question(now, out);
-                }
-            }
             // There is a leader at a higher ballot, so any leadership of this replica has ended, whether or not it was
             // told.
             HeartbeatRole::Follower => self.step_down_below(now, ballot),
@@ -279,7 +290,12 @@ impl Replica {
                 self.election.defer_campaign(now, &self.config);
                 self.record_leader(ballot, Some(from));
             }
-            HeartbeatRole::Candidate
+            HeartbeatRole::Leaderless if ballot.replica == from => {
+                let promised = self.acceptor.promised();
+                (self.election).on_resigned(now, ballot, promised, &self.config);
+            }
+            HeartbeatRole::Leader
+            | HeartbeatRole::Candidate
             | HeartbeatRole::Elected
             | HeartbeatRole::Leaderless
             | HeartbeatRole::Readmitting { .. }

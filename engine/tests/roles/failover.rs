@@ -36,10 +36,13 @@ fn it_says_at_once_that_it_has_caught_up() {
 }
 
 #[test]
-fn a_leader_that_was_rejected_is_not_kept_from_standing_by_its_own_followers() {
+fn a_leader_that_was_rejected_stands_as_soon_as_its_followers_have_let_go() {
     let (mut one, own) = One::established(config(3));
     one.receive(2, heartbeat(own, HeartbeatRole::Follower, 1));
     one.receive(3, reject(ballot(5, 3)));
     one.at(1).tick();
+    assert_eq!(one.role(), HeartbeatRole::Leaderless);
+    one.receive(2, heartbeat(own, HeartbeatRole::Leaderless, 1));
+    one.tick();
     assert_eq!(one.role(), HeartbeatRole::Candidate);
 }

@@ -277,6 +277,23 @@ fn the_fastest_of_those_that_keep_up_is_chosen_unless_another_one_is_preferred()
 }
 
 #[test]
+fn a_follower_stands_soon_after_its_leader_has_stepped_down_unless_there_is_a_successor() {
+    let (old, new) = (ballot(3, 2), ballot(4, 3));
+    for (other, elections) in [
+        (heartbeat(old, HeartbeatRole::Leaderless, 1), 1),
+        (heartbeat(new, HeartbeatRole::Candidate, 1), 0),
+    ] {
+        let (mut one, _) = follower();
+        one.receive(3, other);
+        one.receive(2, heartbeat(old, HeartbeatRole::Leaderless, 1));
+        // Heartbeats overtake values.
+        one.receive(2, accept(old, 2, 1, Value::new()));
+        one.at(10).tick();
+        assert_eq!(one.count(metrics::ELECTIONS), elections);
+    }
+}
+
+#[test]
 fn a_leader_gives_way_to_the_preferred_one_after_a_while() {
     let mut config = config(3);
     config.preferred_leader = Some(ReplicaId(3));

@@ -182,3 +182,38 @@ fn a_leader_stays_if_another_disk_hangs_as_well() {
         Ok(())
     });
 }
+
+#[test]
+fn nobody_waits_for_a_leader_that_has_said_that_it_gave_up() {
+    with_seeds(5, |seed| {
+        let mut world = flooded(Plan::calm(3, seed));
+        let first = leader(&mut world)?;
+        world.run_ms(500)?;
+        for other in followers(&world, first) {
+            world.links.cut(other, first);
+        }
+        world.run_until(1_000, "resignation", |world| world.serving() != Some(first))?;
+        world.run_until(50, "leader", |world| world.serving().is_some())
+    });
+}
+
+/// What the others had sent arrives when the links return, the oldest first.
+#[test]
+fn a_leader_that_was_cut_off_does_not_depose_its_successor() {
+    with_seeds(6, |seed| {
+        let mut world = World::new(Plan::calm(3, seed));
+        let first = leader(&mut world)?;
+        let others = followers(&world, first);
+        for held_ms in [1_500, 1_400] {
+            for other in &others {
+                world.links.cut(first, *other);
+                world.links.clog(*other, first, world.now + held_ms * MS);
+            }
+            world.run_ms(200)?;
+        }
+        let elections = world.counter(first, metrics::ELECTIONS);
+        world.run_ms(2_000)?;
+        assert_eq!(world.counter(first, metrics::ELECTIONS), elections);
+        Ok(())
+    });
+}
