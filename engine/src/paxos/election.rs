@@ -9,6 +9,7 @@
 //! than the interval at which a leader is heard. So a false report deposes nobody who is at work.
 //! A leader that says itself that it has stepped down is not waited for at all.
 
+mod disks;
 mod sources;
 
 use crate::config::Config;
@@ -75,6 +76,8 @@ struct LastHeartbeat {
     /// Whether that time was already extended once because this replica was suspended.
     is_excused: bool,
     heartbeat: Heartbeat,
+    /// When its disk was last seen to be idle or to make progress.
+    disk_worked_at: Time,
 }
 
 impl Election {
@@ -101,10 +104,16 @@ impl Election {
     pub fn on_heartbeat(&mut self, now: Time, from: ReplicaId, heartbeat: Heartbeat) {
         self.gone.remove(from);
         let is_leaderless = heartbeat.role == HeartbeatRole::Leaderless;
-        let before = self.heard[usize::from(from.0)].replace(LastHeartbeat {
+        let last = &mut self.heard[usize::from(from.0)];
+        let stalled = last
+            .as_ref()
+            .filter(|last| disks::stands_still(&last.heartbeat, &heartbeat));
+        let disk_worked_at = stalled.map_or(now, |last| last.disk_worked_at);
+        let before = last.replace(LastHeartbeat {
             at: now,
             is_excused: false,
             heartbeat,
+            disk_worked_at,
         });
         if is_leaderless && before.is_some_and(|before| knows_leader(before.heartbeat.role)) {
             // Its veto may have been the last one.
@@ -131,6 +140,7 @@ impl Election {
         for heard in self.heard.iter_mut().flatten() {
             if !std::mem::replace(&mut heard.is_excused, true) {
                 heard.at = heard.at.plus(gap_ns);
+                heard.disk_worked_at = heard.disk_worked_at.plus(gap_ns);
             }
         }
         if let Some((_, at)) = &mut self.leader

@@ -319,7 +319,8 @@ impl Replica {
 
     /// Whether a candidate has to fetch for longer than the others need to elect one of themselves.
     fn is_in_the_way(&self, now: Time, candidate: ReplicaId, commit_index: Slot) -> bool {
-        let (config, others) = (&self.config, self.config.voters.without(candidate));
+        let config = &self.config;
+        let others = self.election.voters_with_disks(config).without(candidate);
         is_far_behind(commit_index, self.slots.commit_index(), config)
             && self.election.count_connected(now, config, others) >= config.quorums.connected()
     }

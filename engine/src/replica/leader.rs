@@ -400,7 +400,8 @@ impl Replica {
         let commit_index = self.slots.commit_index();
         let gains = known.reported(peer) < reached && reached < commit_index;
         let is_current = |id: &_| *id == config.replica || known.reported(*id) >= commit_index;
-        let current = config.voters.iter().filter(is_current).collect();
+        let writing = self.election.voters_with_disks(config);
+        let current = writing.iter().filter(is_current).collect();
         if gains
             && config.voters.contains(peer)
             && !self.election.others_hear_more(now, config)

@@ -254,6 +254,14 @@ fn a_leader_says_why_it_does_not_hand_over() {
 }
 
 #[test]
+fn a_pause_of_the_leader_is_no_stall_of_other_disks() {
+    let (mut one, _) = followed(config(3));
+    one.at(500).step(Input::Paused { gap_ns: 500 * MS });
+    one.step(Input::HandOver(ReplicaId(3)));
+    assert_eq!(one.count(metrics::TRANSFERS), 1);
+}
+
+#[test]
 fn the_fastest_of_those_that_keep_up_is_chosen_unless_another_one_is_preferred() {
     for (preferred, expected) in [(None, 4), (Some(ReplicaId(3)), 3)] {
         let mut config = config(5);

@@ -73,7 +73,9 @@ fn with_slow_follower(seed: u64) -> Result<(World, ReplicaId), Violation> {
 fn nobody_waits_for_a_candidate_that_is_far_behind() {
     with_seeds(1, |seed| {
         let (mut world, fast) = with_slow_follower(seed)?;
+        let first = leader(&mut world)?;
         world.stall_disk(fast, world.now + 3_500 * MS);
+        world.stall_disk(first, world.now + 3_500 * MS);
         world.run_ms(3_500)?;
         world.run_until(1_000, "a leader", |world| world.serving().is_some())
     });
@@ -81,9 +83,12 @@ fn nobody_waits_for_a_candidate_that_is_far_behind() {
 
 #[test]
 fn a_leader_waits_for_a_follower_that_it_needs_and_that_is_catching_up() {
-    with_seeds(1, |seed| {
+    with_seeds(2, |seed| {
         let (mut world, fast) = with_slow_follower(seed)?;
-        world.crash(fast);
+        match seed {
+            0 => world.crash(fast),
+            _ => world.stall_disk(fast, world.now + 60_000 * MS),
+        }
         world.run_ms(100)?;
         let (since, before) = (world.now, world.operations);
         let elections = total(&world, metrics::ELECTIONS);
