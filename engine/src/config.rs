@@ -202,6 +202,10 @@ impl Config {
         self.peers.iter().any(|peer| peer != self.replica)
     }
 
+    pub(crate) fn prefers(&self, replica: ReplicaId) -> bool {
+        self.preferred_leader == Some(replica)
+    }
+
     /// The default configuration of one replica in a cluster of `replicas`.
     pub fn new(replica: ReplicaId, replicas: u8, seed: u64) -> Config {
         Config {

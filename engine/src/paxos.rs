@@ -22,6 +22,7 @@ pub mod nonvoters;
 pub mod offers;
 pub mod optional_downloads;
 pub mod persist;
+pub mod preference;
 pub mod read_index;
 pub mod repair;
 pub mod retention;

@@ -41,6 +41,7 @@ use crate::paxos::nonvoters::NonVoters;
 use crate::paxos::offers::Offers;
 use crate::paxos::optional_downloads::OptionalDownloads;
 use crate::paxos::persist::Persist;
+use crate::paxos::preference::Preference;
 use crate::paxos::read_index::ReadQuestions;
 use crate::paxos::repair::Repair;
 use crate::paxos::retention::Retention;
@@ -78,6 +79,7 @@ pub struct Replica {
     election: Election,
     persist: Persist,
     tenure: Tenure,
+    preference: Preference,
     retention: Retention,
     offers: Offers,
     optional_downloads: OptionalDownloads,
@@ -181,6 +183,9 @@ impl Replica {
 
     fn on_peer_gone(&mut self, now: Time, peer: ReplicaId, out: &mut Output) {
         self.nonvoters.forget(peer);
+        if self.config.prefers(peer) {
+            self.preference.forget_attempts();
+        }
         if self.config.voters.contains(peer) {
             let promised = self.acceptor.promised();
             let is_news = self.election.on_gone(now, peer, promised, &self.config);

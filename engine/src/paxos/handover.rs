@@ -84,7 +84,9 @@ pub fn suits(
     let Some((_, heartbeat)) = heard else {
         return Err(TransferRefusal::Unreachable);
     };
-    if !heartbeat.heard_from.contains(config.replica) {
+    let hears = |voter: &ReplicaId| heartbeat.heard_from.contains(*voter);
+    let hears_quorum = config.voters.iter().filter(hears).count() >= config.quorums.connected();
+    if !hears(&config.replica) || !hears_quorum {
         return Err(TransferRefusal::Unreachable);
     }
     let follows = heartbeat.role == HeartbeatRole::Follower && heartbeat.ballot == ballot;

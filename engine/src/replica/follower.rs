@@ -39,6 +39,9 @@ impl Replica {
             PrepareVerdict::Reject => self.reject(from, out),
             PrepareVerdict::Promise => {
                 self.note_candidate(&prepare);
+                if prepare.successor_of != Ballot::ZERO && self.config.prefers(from) {
+                    self.preference.note_attempt();
+                }
                 self.step_down_below(now, ballot);
                 let lsn = self.persist.append(now, Record::Promised { ballot }, out);
                 self.acceptor.hold_promise(from, lsn);
@@ -343,6 +346,9 @@ impl Replica {
         self.step_down_below(now, ballot);
         self.election.on_leader(now, ballot, &self.config);
         self.record_leader(ballot, Some(ballot.replica));
+        if self.config.prefers(from) {
+            self.preference.forget_attempts();
+        }
         self.learn_from_leader(now, ballot, commit_index, out);
         self.start_voting(now, ballot, commit_index, out);
         self.settle_repair(now, ballot, commit_index, out);

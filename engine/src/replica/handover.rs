@@ -33,6 +33,7 @@ impl Replica {
         match to {
             Some(to) if to == self.config.replica => Err(TransferRefusal::Leads),
             Some(to) if !self.voting_peers().contains(to) => Err(TransferRefusal::Unknown),
+            _ if !self.could_elect(now) => Err(TransferRefusal::Nobody),
             Some(to) => suits(to).map(|()| to),
             None => {
                 let suitable = self
@@ -41,7 +42,8 @@ impl Replica {
                     .filter(|peer| suits(*peer).is_ok());
                 // Of those that are the first to acknowledge, the fastest.
                 let best = suitable.max_by_key(|peer| {
-                    let is_preferred = self.config.preferred_leader == Some(*peer)
+                    let is_preferred = self.config.prefers(*peer)
+                        && self.preference.delay_ns() == 0
                         && self.disk_works(now, leader, *peer);
                     let held = leader.acknowledged_by(*peer).min(commit_index);
                     (is_preferred, held, Reverse(leader.latency_ns(*peer)))
@@ -49,6 +51,16 @@ impl Replica {
                 best.ok_or(TransferRefusal::Nobody)
             }
         }
+    }
+
+    /// Whether enough replicas could store a promise. Fewer may be enough to choose values, and a candidate would put an end to that.
+    fn could_elect(&self, now: Time) -> bool {
+        let config = &self.config;
+        let mut writing = self.election.voters_with_disks(config);
+        if self.persist.stalled(now, config.timers.election_timeout_ns) {
+            writing.remove(config.replica);
+        }
+        self.election.count_connected(now, config, writing) >= config.quorums.prepare.into()
     }
 
     pub(super) fn begin_handover(&mut self, now: Time, to: ReplicaId) {
@@ -129,7 +141,7 @@ impl Replica {
             }
         } else if now >= leader.disk_yields_at && self.only_own_disk_hangs(now, leader) {
             self.hand_over_for_disk(now);
-        } else if now >= leader.yields_at
+        } else if now >= leader.yields_at.plus(self.preference.delay_ns())
             && let Some(preferred) = self.config.preferred_leader
             && self.disk_works(now, leader, preferred)
         {

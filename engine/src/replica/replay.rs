@@ -19,6 +19,7 @@ use crate::paxos::nonvoters::NonVoters;
 use crate::paxos::offers::Offers;
 use crate::paxos::optional_downloads::OptionalDownloads;
 use crate::paxos::persist::{Persist, stored_bytes, value_bytes};
+use crate::paxos::preference::Preference;
 use crate::paxos::read_index::ReadQuestions;
 use crate::paxos::repair::Repair;
 use crate::paxos::retention::{Found, Retention};
@@ -236,6 +237,7 @@ impl Replay {
             fetches: Fetches::new(),
             persist,
             tenure: Tenure::default(),
+            preference: Preference::default(),
             read_questions: ReadQuestions::default(),
             leases: Leases::new(now),
             retention,

@@ -9,6 +9,7 @@ mod full_load;
 mod gone_leaders;
 mod grey_leaders;
 mod narrow_links;
+mod preferred_leaders;
 mod regressions;
 mod replicated;
 mod share;

@@ -39,14 +39,16 @@ pub enum TransferRefusal {
     /// The replica to hand over to leads already.
     #[error("it leads already")]
     Leads,
-    /// Leader and successor do not hear each other.
-    #[error("the leader and that replica do not hear each other")]
+    /// Leader and successor do not hear each other, or the successor hears no quorum.
+    #[error("the leader and that replica do not hear each other, or it hears no quorum")]
     Unreachable,
     /// The successor lacks too much, or has no vote.
     #[error("that replica has not caught up with the leader, or has no vote yet")]
     Behind,
     /// No replica could lead now.
-    #[error("no other replica has caught up with the leader")]
+    #[error(
+        "no other replica has caught up with the leader, or too few disks work for an election"
+    )]
     Nobody,
     /// It had no room for the request.
     #[error("the leader has no room for the request now: try again")]
