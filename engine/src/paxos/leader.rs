@@ -1,5 +1,6 @@
 //! Phase 2 on the leader's side: the window, what was sent to each peer, and what a quorum has acknowledged.
 
+mod lag;
 mod patience;
 mod peer;
 
@@ -387,7 +388,9 @@ impl Leader {
         } else {
             heartbeat.commit_index
         };
-        let next = self.next;
+        let oldest = self.in_flight.front();
+        let waited_ns = oldest.map_or(0, |open| now.since(open.proposed_at));
+        let (next, own) = (self.next, (slots.commit_index(), waited_ns));
         let Some(peer) = self.peer_mut(from) else {
             return;
         };
@@ -400,6 +403,13 @@ impl Leader {
             peer.received = received;
             peer.stuck_since = now;
             peer.patience.resends = 0;
+        }
+        if peer
+            .lag
+            .observe(now, heartbeat, own, peer.round_trip_ns, config)
+        {
+            peer.streaming = false;
+            return;
         }
         let reachable = received.next() >= slots.base() && received < next;
         if peer.disk_is_behind {

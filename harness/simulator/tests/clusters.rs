@@ -3,6 +3,7 @@
 mod scenario;
 
 mod cluster;
+mod degraded_links;
 mod determinism;
 mod far_replicas;
 mod full_load;

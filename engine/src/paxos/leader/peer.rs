@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use super::lag::Lag;
 use super::patience::Patience;
 use crate::config::Config;
 use crate::flow::Flow;
@@ -26,6 +27,7 @@ pub struct Peer {
     /// That of the network, or zero.
     pub round_trip_ns: u64,
     pub patience: Patience,
+    pub lag: Lag,
     /// The slot that its last heartbeat reported as received, and since when that has not changed.
     pub received: Slot,
     pub stuck_since: Time,
