@@ -151,6 +151,11 @@ impl Flow {
         };
     }
 
+    /// The path no longer has the rates that it had.
+    pub(crate) fn slowed_to(&mut self, bytes_per_s: u64) {
+        self.rates = [Some(bytes_per_s), None];
+    }
+
     /// Nothing more is sent until something has been delivered.
     pub fn note_full(&mut self, now: Time) {
         if !self.was_full {

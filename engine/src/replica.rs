@@ -170,7 +170,7 @@ impl Replica {
             leader.on_pause(gap_ns);
             // Its disk may have been suspended with it.
             let excused_until = now.plus(self.config.timers.election_timeout_ns);
-            leader.disk_yields_at = leader.disk_yields_at.max(excused_until);
+            leader.excused_until = leader.excused_until.max(excused_until);
         }
     }
 
@@ -415,8 +415,9 @@ impl Replica {
                     let others_until = self.leases.others_until().unwrap_or_default();
                     now.since(leader.progress_at().max(others_until))
                 };
+                let has_slow_links = leader.review_links(now, &self.config);
                 self.on_leader_deadline(now, established, waiting_ns);
-                self.review_leadership(now);
+                self.review_leadership(now, has_slow_links);
             }
         }
     }

@@ -129,7 +129,9 @@ crate::define_metrics! {
     PROGRESS_STALLS: Counter, Times;
     /// Times that this leader stepped down because its disk was slower than the others', or began to hand over because it hung.
     DISK_HANDOVERS: Counter, Times;
-    /// Times that this leader began to hand over to another replica, on request, because that one is preferred, or because its own disk hung.
+    /// Times that this leader began to hand over because its links had become much slower.
+    LINK_HANDOVERS: Counter, Times;
+    /// Times that this leader began to hand over to another replica, on request, because that one is preferred, or because of its own disk or links.
     TRANSFERS: Counter, Times;
     /// Times that this leader went on to lead because the other replica did not take over in time.
     TRANSFERS_FAILED: Counter, Times;

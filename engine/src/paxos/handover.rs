@@ -1,8 +1,9 @@
-//! How a leader hands over to another replica, because somebody asks for it, another replica is preferred, or its own disk hangs.
+//! How a leader hands over to another replica, because somebody asks for it, another replica is preferred, its own disk hangs, or its links have slowed down.
 //!
 //! First the leader takes no more commands in. It lets everything be chosen that it has taken in and can propose, and waits until its
 //! successor holds all of it. Then it asks the successor to stand for election at once. The successor names the leader's
-//! ballot in its Prepare, because acceptors protect a leader at work from all other candidates.
+//! ballot in its Prepare, because acceptors protect a leader at work from all other candidates. If its links are the reason, it does not
+//! wait for what it has taken in, and the clients send that again.
 //!
 //! Nothing about safety depends on this. The successor is a candidate like any other: it needs promises from a quorum, and it
 //! proposes again what these contain. If the message is lost, late, repeated, or wrong, there is an election too many or none.
@@ -26,6 +27,8 @@ pub struct Handover {
     pub to: ReplicaId,
     /// Whether the successor has been asked to take over.
     pub is_asked: bool,
+    /// Whether it is asked although commands are still open.
+    pub is_urgent: bool,
     /// When this stage began.
     since: Time,
 }
@@ -35,11 +38,12 @@ impl Handover {
         Handover {
             to,
             is_asked: false,
+            is_urgent: false,
             since: now,
         }
     }
 
-    /// The successor holds everything and is asked now.
+    /// The successor is asked now.
     pub fn ask(&mut self, now: Time) {
         self.is_asked = true;
         self.since = now;

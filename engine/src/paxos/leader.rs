@@ -3,6 +3,7 @@
 mod lag;
 mod patience;
 mod peer;
+mod slowdown;
 
 use std::collections::VecDeque;
 
@@ -23,6 +24,7 @@ use crate::paxos::thrift::{ReleaseTime, Thrift};
 use crate::paxos::throttle::Throttle;
 use crate::quorum::Tally;
 use peer::Peer;
+use slowdown::Slowdown;
 
 /// A batch has at most this part of what may be in flight, so that several are, and each arrives soon.
 const BATCHES_IN_FLIGHT: usize = 4;
@@ -49,6 +51,7 @@ pub struct Leader {
     peers: Vec<Peer>,
     /// From proposal to choice.
     flow: Flow,
+    slowdown: Slowdown,
     thrift: Option<Thrift>,
     /// When something was last chosen, a replica that is needed came closer, or this leadership began.
     progress_at: Time,
@@ -62,8 +65,8 @@ pub struct Leader {
     pub handover: Option<Handover>,
     /// When it gives way to the preferred leader, if that is another one.
     pub yields_at: Time,
-    /// Before this time, it does not hand over because of its disk.
-    pub disk_yields_at: Time,
+    /// Before this time, it does not hand over because of its disk or its links.
+    pub excused_until: Time,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,6 +91,7 @@ impl Leader {
             in_flight_bytes: 0,
             peers: peers.iter().map(Peer::new).collect(),
             flow: Flow::default(),
+            slowdown: Slowdown::new(now),
             thrift: Thrift::new(&config.timers, now),
             progress_at: now,
             slot_rate: SlotRate::new(now, next.previous()),
@@ -98,7 +102,7 @@ impl Leader {
             held: HeldByAll::default(),
             handover: None,
             yields_at: now.plus(YIELD_AFTER_NS),
-            disk_yields_at: now,
+            excused_until: now,
         }
     }
 
@@ -315,6 +319,7 @@ impl Leader {
             }
             self.in_flight.pop_front();
             self.in_flight_bytes -= front.bytes;
+            self.slowdown.chosen_bytes += front.bytes as u64;
             let latency_ns = now.since(front.proposed_at);
             self.flow.delivered(now, front.bytes, latency_ns);
             took_ns = (front.slot > self.barrier).then_some(latency_ns);

@@ -13,6 +13,7 @@ pub(super) struct Counters {
     /// Step-downs of an established leader because nothing was chosen, or because its disk delayed the others.
     pub(super) progress_stalls: u64,
     pub(super) disk_handovers: u64,
+    pub(super) link_handovers: u64,
     /// Handovers to another replica on request or preference, and those that it did not take up in time.
     pub(super) handovers: u64,
     pub(super) handovers_failed: u64,
@@ -81,6 +82,7 @@ impl Replica {
         report(metrics::DISK_STALLS, own.disk_stalls);
         report(metrics::PROGRESS_STALLS, own.progress_stalls);
         report(metrics::DISK_HANDOVERS, own.disk_handovers);
+        report(metrics::LINK_HANDOVERS, own.link_handovers);
         report(metrics::TRANSFERS, own.handovers);
         report(metrics::TRANSFERS_FAILED, own.handovers_failed);
         report(metrics::TAKE_OVERS, own.take_overs);

@@ -74,7 +74,7 @@ impl Replica {
         }
     }
 
-    /// Asks the successor to take over as soon as everything is chosen and it holds all of it.
+    /// Asks the successor to take over as soon as everything is chosen and it holds all of it, or at once if that is urgent.
     pub(super) fn continue_handover(&mut self, now: Time, out: &mut Output) {
         // What a hanging disk keeps from being proposed, its clients send to the successor.
         let hangs = self
@@ -83,12 +83,15 @@ impl Replica {
         let nothing_waits = self.batcher.bytes() == 0 || hangs && !self.persist.has_room();
         let commit_index = self.slots.commit_index();
         let has_fetched = |to| has_caught_up(to, &self.election, now, &self.config, commit_index);
+        let is_ready = |leader: &Leader, to| {
+            nothing_waits
+                && leader.in_flight_slots() == 0
+                && (leader.acknowledged_by(to) >= commit_index || has_fetched(to))
+        };
         if let Role::Leader(leader) = &mut self.role
-            && let Some(Handover { to, is_asked, .. }) = leader.handover
-            && !is_asked
-            && nothing_waits
-            && leader.in_flight_slots() == 0
-            && (leader.acknowledged_by(to) >= commit_index || has_fetched(to))
+            && let Some(handover) = leader.handover
+            && !handover.is_asked
+            && (handover.is_urgent || is_ready(leader, handover.to))
         {
             let handover = leader.handover.as_mut().expect("it was just seen");
             handover.ask(now);
@@ -130,8 +133,8 @@ impl Replica {
         }
     }
 
-    /// Goes on to lead if the successor takes too long, and gives way if its own disk hangs or the preferred leader is ready.
-    pub(super) fn review_leadership(&mut self, now: Time) {
+    /// Goes on to lead if the successor takes too long, and gives way if its own disk hangs, its links are slow, or the preferred leader is ready.
+    pub(super) fn review_leadership(&mut self, now: Time, has_slow_links: bool) {
         let Role::Leader(leader) = &self.role else {
             return;
         };
@@ -139,8 +142,10 @@ impl Replica {
             if handover.is_overdue(now, leader.progress_at(), &self.config.timers) {
                 self.abandon_handover();
             }
-        } else if now >= leader.disk_yields_at && self.only_own_disk_hangs(now, leader) {
-            self.hand_over_for_disk(now);
+        } else if now >= leader.excused_until && self.only_own_disk_hangs(now, leader) {
+            self.counters.disk_handovers += u64::from(self.give_way(now, false));
+        } else if now >= leader.excused_until && has_slow_links && self.others_keep_up(now) {
+            self.counters.link_handovers += u64::from(self.give_way(now, true));
         } else if now >= leader.yields_at.plus(self.preference.delay_ns())
             && let Some(preferred) = self.config.preferred_leader
             && self.disk_works(now, leader, preferred)
@@ -170,14 +175,19 @@ impl Replica {
             && self.others_keep_up(now)
     }
 
-    fn hand_over_for_disk(&mut self, now: Time) {
-        if let Ok(to) = self.successor(now, None)
-            && let Role::Leader(leader) = &mut self.role
+    /// Begins to hand over to the most suitable replica, and returns whether there is one.
+    fn give_way(&mut self, now: Time, is_urgent: bool) -> bool {
+        let Ok(to) = self.successor(now, None) else {
+            return false;
+        };
+        self.begin_handover(now, to);
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(handover) = &mut leader.handover
         {
-            leader.disk_yields_at = now.plus(YIELD_AFTER_NS);
-            self.counters.disk_handovers += 1;
-            self.begin_handover(now, to);
+            handover.is_urgent = is_urgent;
+            leader.excused_until = now.plus(YIELD_AFTER_NS);
         }
+        true
     }
 
     /// The leader asks this replica to take over. Whatever usually keeps it from standing while a leader is heard does not

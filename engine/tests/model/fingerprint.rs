@@ -10,7 +10,7 @@
 //! - the bytes of log until the next snapshot, those that a batch waits for, and whether peers keep up, which decides between two sizes
 //!   of the cache: a history has a few hundred bytes, far below any of these;
 //! - the throttle, which only delays batches, and the rate of slots, which only excuses a lag of hundreds;
-//! - how long a peer has lagged, which only pauses a stream after a dozen heartbeats;
+//! - how long a peer has lagged or values have waited, which matters only after a dozen heartbeats;
 //! - whether a gap was reported, since the report is lost and the network repeats every Accept anyway;
 //! - record numbers, but for their distance from what is durable;
 //! - the highest round seen, in a replica that never stands;
@@ -196,7 +196,7 @@ impl Cut {
                 "unacknowledged" | "unacknowledged_bytes" => true,
                 "appended_bytes" | "due_at_bytes" | "gathering" | "throttle" => true,
                 "jump" | "drained_for" | "was_full_before" | "slot_rate" => true,
-                "silent_since" | "silence_ns" | "repeated_at" | "lag" => true,
+                "silent_since" | "silence_ns" | "repeated_at" | "lag" | "slowdown" => true,
                 "round_seen" => !self.rounds,
                 "known" | "behind_since" => !self.learns,
                 "by_leader" => self.leader_told_nothing,

@@ -60,3 +60,65 @@ fn a_follower_with_a_narrow_link_to_its_leader_keeps_up_through_its_neighbour() 
         Ok(())
     });
 }
+
+fn narrow(world: &mut World, replica: ReplicaId) {
+    for other in followers(world, replica) {
+        world.links.narrow(replica, other, BYTES_PER_S);
+    }
+}
+
+#[test]
+fn a_leader_whose_links_become_narrow_hands_over() {
+    with_seeds(3, |seed| {
+        let (mut world, first) = at_work(seed)?;
+        let usual = operations_within(&mut world, 1_000)?;
+        narrow(&mut world, first);
+        world.run_ms(2_200)?;
+        let later = operations_within(&mut world, 1_000)?;
+        assert!(later > usual * 8 / 10, "seed {seed}: {later} after {usual}");
+        assert_eq!(total(&world, metrics::LINK_HANDOVERS), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn if_all_links_become_narrow_only_one_other_leader_is_tried() {
+    with_seeds(3, |seed| {
+        let (mut world, _) = at_work(seed)?;
+        let leaderships = total(&world, metrics::LEADERSHIPS);
+        for replica in world.replicas() {
+            narrow(&mut world, replica);
+        }
+        world.run_ms(30_000)?;
+        assert_eq!(total(&world, metrics::LEADERSHIPS), leaderships + 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn slow_disks_of_the_followers_are_not_blamed_on_the_links() {
+    with_seeds(2, |seed| {
+        let (mut world, first) = at_work(seed)?;
+        for other in followers(&world, first) {
+            world.limp(other, 1_000_000_000 / BYTES_PER_S);
+        }
+        world.run_ms(5_000)?;
+        assert_eq!(total(&world, metrics::TRANSFERS), 0, "seed {seed}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_leader_that_nobody_can_replace_takes_in_less() {
+    with_seeds(2, |seed| {
+        let (mut world, first) = at_work(seed)?;
+        let limit = |world: &World| world.driver(first).unwrap().replica().intake_limit();
+        let usual = limit(&world);
+        world.crash(followers(&world, first)[0]);
+        narrow(&mut world, first);
+        world.run_ms(2_500)?;
+        assert_eq!(limit(&world), 256 << 10, "seed {seed}: after {usual}");
+        assert_eq!(total(&world, metrics::TRANSFERS), 0);
+        Ok(())
+    });
+}

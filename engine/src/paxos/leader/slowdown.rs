@@ -1,0 +1,170 @@
+//! Whether the links of a leader have become much slower than they were. See docs/decisions/68-partial-failures.md.
+//!
+//! A full link looks the same from every leader, and so does one that has always been narrow. What tells a failure apart is that values
+//! wait for the network, and yet far less is chosen than at a time when they did not. A successor has seen no such time, so it stays.
+
+use super::Leader;
+use crate::config::Config;
+use crate::ids::Time;
+
+/// The leader looks once in each heartbeat, and so many looks make a period.
+const LOOKS: u32 = 16;
+/// Values must have waited for most of so many periods in a row.
+const PERIODS_MIN: u32 = 3;
+/// The rate is that of at most so many, since a link may have been full for long before it fails.
+const PERIODS_MAX: usize = 6;
+/// The rate must have fallen by this factor.
+const FACTOR: u64 = 2;
+
+#[derive(Clone, Debug)]
+pub struct Slowdown {
+    /// Of all values of this leader.
+    pub chosen_bytes: u64,
+    looked_at: Time,
+    period: Period,
+    /// The highest rate of a period in which values mostly did not wait.
+    best_bytes_per_s: u64,
+    episode: Option<Episode>,
+}
+
+/// A time, and the bytes that were chosen by then.
+type Mark = (Time, u64);
+
+#[derive(Clone, Debug, Default)]
+struct Period {
+    began: Mark,
+    looks: u32,
+    waits: u32,
+}
+
+/// Periods in a row in which values mostly waited.
+#[derive(Clone, Debug, Default)]
+struct Episode {
+    /// The ends of the last ones, oldest first. The first one itself may have begun at the old rate.
+    ends: [Mark; PERIODS_MAX],
+    periods: u32,
+    is_noticed: bool,
+}
+
+impl Leader {
+    /// Looks at the links if that is due, and returns whether they have slowed down. From then on, less is admitted and in flight.
+    pub fn review_links(&mut self, now: Time, config: &Config) -> bool {
+        if now.since(self.slowdown.looked_at) < config.timers.heartbeat_ns {
+            return false;
+        }
+        let waits = self.waits_for_links(now, config);
+        let Some(bytes_per_s) = self.slowdown.look(now, waits) else {
+            return false;
+        };
+        if let Some(episode) = &mut self.slowdown.episode
+            && !std::mem::replace(&mut episode.is_noticed, true)
+        {
+            self.flow.slowed_to(bytes_per_s);
+        }
+        true
+    }
+
+    /// Whether no quorum has reported the oldest open value as received, although there was time for that. Disks play no part in this.
+    fn waits_for_links(&self, now: Time, config: &Config) -> bool {
+        self.in_flight.front().is_some_and(|oldest| {
+            let round_trips = self.peers.iter().map(|peer| peer.round_trip_ns);
+            let due_ns = config.timers.heartbeat_ns + 2 * round_trips.max().unwrap_or(0);
+            let have_it = self
+                .peers
+                .iter()
+                .filter(|peer| peer.received >= oldest.slot);
+            now.since(oldest.proposed_at) > due_ns
+                && have_it.count() + 1 < config.quorums.accept.into()
+        })
+    }
+}
+
+impl Slowdown {
+    pub fn new(now: Time) -> Slowdown {
+        Slowdown {
+            chosen_bytes: 0,
+            looked_at: now,
+            period: Period {
+                began: (now, 0),
+                ..Period::default()
+            },
+            best_bytes_per_s: 0,
+            episode: None,
+        }
+    }
+
+    /// Returns the new rate if the links have slowed down. A leader that gets nothing chosen at all steps down by another rule.
+    fn look(&mut self, now: Time, waits: bool) -> Option<u64> {
+        self.looked_at = now;
+        self.period.looks += 1;
+        self.period.waits += u32::from(waits);
+        if self.period.looks == LOOKS {
+            self.end_period(now);
+        }
+        let episode = self.episode.as_ref()?;
+        let bytes_per_s = self.rate_since(now, episode.ends[0]);
+        // The first value after a standstill is no measure of anything.
+        let has_moved = self.period.began.1 > episode.ends[0].1;
+        let is_low = has_moved && bytes_per_s < self.best_bytes_per_s / FACTOR;
+        (waits && is_low && episode.periods >= PERIODS_MIN).then_some(bytes_per_s)
+    }
+
+    fn end_period(&mut self, now: Time) {
+        let (ended, end) = (std::mem::take(&mut self.period), (now, self.chosen_bytes));
+        self.period.began = end;
+        if 2 * ended.waits > LOOKS {
+            let episode = self.episode.get_or_insert(Episode {
+                ends: [end; PERIODS_MAX],
+                ..Episode::default()
+            });
+            episode.ends.rotate_left(1);
+            episode.ends[PERIODS_MAX - 1] = end;
+            episode.periods = episode.periods.saturating_add(1);
+        } else {
+            self.episode = None;
+            self.best_bytes_per_s = self.best_bytes_per_s.max(self.rate_since(now, ended.began));
+        }
+    }
+
+    fn rate_since(&self, now: Time, (at, bytes): Mark) -> u64 {
+        ((self.chosen_bytes - bytes) as f64 * 1e9 / now.since(at).max(1) as f64) as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each phase has so many looks, with so many bytes chosen before each, and values that wait or don't.
+    fn is_noticed(phases: &[(u32, u64, bool)]) -> bool {
+        let (mut slowdown, mut now) = (Slowdown::new(Time(0)), Time(0));
+        phases.iter().any(|&(looks, bytes, waits)| {
+            (0..looks).any(|_| {
+                now = now.plus(30_000_000);
+                slowdown.chosen_bytes += bytes;
+                slowdown.look(now, waits).is_some()
+            })
+        })
+    }
+
+    #[test]
+    fn only_a_lasting_fall_of_the_rate_with_waiting_values_counts() {
+        let good = (35, 1_000, false);
+        assert!(is_noticed(&[good, (48, 400, true)]));
+        assert!(is_noticed(&[good, (500, 0, false), (64, 400, true)]));
+        assert!(is_noticed(&[good, (5_000, 2_000, true), (100, 100, true)]));
+        for (what, phases) in [
+            ("a lighter load", vec![good, (200, 10, false)]),
+            ("a full link", vec![good, (200, 600, true)]),
+            ("a standstill", vec![good, (200, 0, true), (2, 1_000, true)]),
+            (
+                "bad from the start",
+                vec![(48, 1_000, true), (500, 10, true)],
+            ),
+            ("short", vec![good, (32, 10, true), good, (32, 10, true)]),
+            ("just over", vec![good, (43, 10, true), (9, 10, false)]),
+        ] {
+            assert!(!is_noticed(&phases), "{what}");
+        }
+    }
+}
