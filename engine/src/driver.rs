@@ -5,10 +5,10 @@ mod announcement;
 mod divergence;
 mod elected;
 mod held;
+mod links;
 mod members;
 mod queries;
 mod report;
-mod round_trips;
 mod sessions;
 mod snapshots;
 mod stages;
@@ -74,8 +74,8 @@ pub struct Driver<W, N, M, S = NoSnapshots> {
     serving: bool,
     /// When the last turn began.
     turned_at: Option<Time>,
-    /// When to ask the network for its round trips again.
-    round_trips_at: Time,
+    /// When to ask the network about its links again.
+    links_at: Time,
     status: StatusQueue,
     comparison: Comparison,
     announced: Announced,
@@ -139,7 +139,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             read_back: None,
             serving: false,
             turned_at: None,
-            round_trips_at: Time::default(),
+            links_at: Time::default(),
             status: StatusQueue::default(),
             comparison,
             announced,
@@ -169,7 +169,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.before = self.done();
         self.counters.messages += arrivals.len() as u64;
         self.note_sleep(now);
-        self.take_round_trips(now);
+        self.look_at_links(now);
         self.take_from_store(now);
         ended(Stage::Store);
         // A leader that has slept through its own write counts it first, or the first follower to answer would not seem to be enough.

@@ -155,6 +155,7 @@ impl Replica {
             Input::PeerGone(peer) => self.on_peer_gone(now, peer, out),
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
             Input::RoundTrip { peer, time_ns } => self.on_round_trip(peer, time_ns),
+            Input::Unsent { peer, bytes } => self.on_unsent(peer, bytes),
             Input::Paused { gap_ns } => self.on_pause(now, gap_ns),
             Input::Deadline => self.on_deadline(now, out),
         }

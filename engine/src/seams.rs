@@ -224,6 +224,12 @@ pub trait Network {
         None
     }
 
+    /// At least so many bytes of the data lane have not left for this peer yet. Without it, values that a peer has fetched
+    /// elsewhere can fill the queue of a narrow link.
+    fn unsent_bytes(&self, _peer: ReplicaId) -> usize {
+        0
+    }
+
     /// Sends what has been collected for peers without waiting for the end of the turn, if that is possible. Their part of the
     /// work on a slot takes longest, and so it runs beside what this replica writes and applies.
     fn flush_peers(&mut self) {}

@@ -104,6 +104,13 @@ impl Link {
         (pushed == Pushed::First).then(|| Arc::clone(&up.lanes[at]))
     }
 
+    /// Of the Data lane. quinn does not tell how much it holds besides, which is at most the window of a stream.
+    pub fn unsent_bytes(&self) -> usize {
+        let current = self.current.lock().expect("no holder of a link panics");
+        let up = current.up.as_ref();
+        up.map_or(0, |up| up.lanes[lane_index(Lane::Data)].bytes())
+    }
+
     /// Whether the peer is connected.
     pub fn is_up(&self) -> bool {
         self.current

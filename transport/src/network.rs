@@ -160,6 +160,10 @@ impl Network for QuicNetwork {
         members::addresses(of, later, &self.peers, caller)
     }
 
+    fn unsent_bytes(&self, peer: ReplicaId) -> usize {
+        self.mesh.link(peer).map_or(0, |link| link.unsent_bytes())
+    }
+
     fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
         Some(self.mesh.link(peer)?.stats()?.path.min_rtt.as_nanos() as u64)
     }

@@ -220,6 +220,7 @@ async fn a_full_queue_drops_and_counts() {
     for number in 0..20 {
         one.send(TWO, Lane::Data, frame(number, 99_980));
     }
+    assert_eq!(one.unsent_bytes(TWO) / 99_980, 10);
     one.flush();
     assert_eq!(counter(&one, metrics::LINK_FULL_FRAMES), 10);
     assert_eq!(counter(&one, metrics::LINK_DROPPED_FRAMES), 10);

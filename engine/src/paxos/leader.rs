@@ -364,6 +364,12 @@ impl Leader {
         }
     }
 
+    pub fn note_unsent(&mut self, peer: ReplicaId, bytes: usize) {
+        if let Some(peer) = self.peer_mut(peer) {
+            peer.note_unsent(bytes);
+        }
+    }
+
     /// Returns to a slot that a peer lacks, unless it has acknowledged it since or is about to get it anyway.
     pub fn on_missing(&mut self, now: Time, peer: ReplicaId, from: Slot) {
         if from > self.tally.through(peer)

@@ -80,6 +80,13 @@ pub enum Input {
         /// The shortest round trip, in nanoseconds.
         time_ns: u64,
     },
+    /// Values wait for the link to a peer.
+    Unsent {
+        /// The peer.
+        peer: ReplicaId,
+        /// The length of their frames.
+        bytes: usize,
+    },
     /// This process was suspended until now.
     Paused {
         /// For how many nanoseconds.

@@ -39,6 +39,12 @@ impl Replica {
         }
     }
 
+    pub(super) fn on_unsent(&mut self, peer: ReplicaId, bytes: usize) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.note_unsent(peer, bytes);
+        }
+    }
+
     /// Tells the leader of dropped values, as soon as they would be taken.
     pub(super) fn report_missing(&mut self, out: &mut Output) {
         let next = || {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use synod_engine::paxos::round_trips::RoundTrips;
 use synod_engine::wire::Lane;
 
@@ -59,6 +59,13 @@ pub struct Links {
     random: Random,
 }
 
+/// What a replica can know about its links.
+#[derive(Clone, Copy, Default)]
+pub struct Paths {
+    pub round_trips: RoundTrips,
+    pub unsent_bytes: [usize; REPLICAS_MAX as usize + 1],
+}
+
 #[derive(Default)]
 struct Link {
     /// The number of faults that currently interrupt it.
@@ -72,6 +79,9 @@ struct Link {
     clogged_until: u64,
     /// When everything sent so far has been carried, on a narrow link.
     busy_until: u64,
+    /// Frames of the data lane that wait at the sender: until when, and their lengths.
+    unsent: VecDeque<(u64, usize)>,
+    unsent_bytes: usize,
     /// Permanently healed: frames are neither lost, nor repeated, nor delayed for long.
     healed: bool,
     /// When the latest frame on any lane arrives.
@@ -131,6 +141,10 @@ impl Link {
             return None;
         }
         self.busy_until = now + waits + takes;
+        if lane == Lane::Data && waits > QUEUE_NS {
+            self.unsent.push_back((now + waits - QUEUE_NS, bytes));
+            self.unsent_bytes += bytes;
+        }
         let waits = if lane == Lane::Control {
             waits.min(QUEUE_NS)
         } else {
@@ -187,14 +201,24 @@ impl Links {
         self.link(other, one).bytes_per_s = Some(bytes_per_s);
     }
 
-    /// The shortest ones that this replica could measure at present.
-    pub fn round_trips(&mut self, from: ReplicaId) -> RoundTrips {
-        let mut round_trips = RoundTrips::default();
+    /// What this replica could measure at present.
+    pub fn paths(&mut self, now: u64, from: ReplicaId) -> Paths {
+        let mut paths = Paths::default();
         for to in (1..=self.replicas as u8).map(ReplicaId) {
             let slowness = self.link(from, to).slowness + self.link(to, from).slowness;
-            round_trips.set(to, (2 + slowness) * self.plan.delay_min_ns);
+            paths
+                .round_trips
+                .set(to, (2 + slowness) * self.plan.delay_min_ns);
+            let link = self.link(from, to);
+            while let Some(&(until, bytes)) = link.unsent.front()
+                && until <= now
+            {
+                link.unsent.pop_front();
+                link.unsent_bytes -= bytes;
+            }
+            paths.unsent_bytes[usize::from(to.0)] = link.unsent_bytes;
         }
-        round_trips
+        paths
     }
 
     pub fn clog(&mut self, from: ReplicaId, to: ReplicaId, until: u64) {

@@ -7,16 +7,17 @@ use bytes::Bytes;
 
 use synod_engine::ids::{ClientId, ReplicaId};
 use synod_engine::metrics::Report;
-use synod_engine::paxos::round_trips::RoundTrips;
 use synod_engine::random::SplitMix64;
 use synod_engine::seams::Network;
 use synod_engine::wire::{FRAME_PREFIX_BYTES, Frame, Lane};
+
+use crate::links::Paths;
 
 /// Clones share the contents.
 #[derive(Clone, Default)]
 pub struct Outbox {
     sent: Rc<RefCell<Sent>>,
-    pub round_trips: Rc<Cell<RoundTrips>>,
+    pub paths: Rc<Cell<Paths>>,
     turns: u64,
     /// For how many turns at a time a client seems to have a backlog of replies, which is so in a quarter of them. Real ones are too short.
     backlog_turns: Option<u64>,
@@ -95,8 +96,12 @@ impl Network for Outbox {
             .is_some_and(|turns| self.turns / turns % 4 == client.0 % 4)
     }
 
+    fn unsent_bytes(&self, peer: ReplicaId) -> usize {
+        self.paths.get().unsent_bytes[usize::from(peer.0)]
+    }
+
     fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
-        Some(self.round_trips.get().ns(peer)).filter(|ns| *ns > 0)
+        Some(self.paths.get().round_trips.ns(peer)).filter(|ns| *ns > 0)
     }
 
     fn flush(&mut self) {

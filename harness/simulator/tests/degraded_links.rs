@@ -122,3 +122,19 @@ fn a_leader_that_nobody_can_replace_takes_in_less() {
         Ok(())
     });
 }
+
+#[test]
+fn what_a_follower_has_fetched_does_not_pile_up_before_its_link() {
+    with_seeds(2, |seed| {
+        let (mut world, first) = at_work(seed)?;
+        let behind = followers(&world, first)[0];
+        world.links.narrow(first, behind, BYTES_PER_S);
+        world.run_ms(3_000)?;
+        for _ in 0..20 {
+            world.run_ms(100)?;
+            let bytes = world.links.paths(world.now, first).unsent_bytes[usize::from(behind.0)];
+            assert!(bytes < BYTES_PER_S as usize, "seed {seed}: {bytes} bytes");
+        }
+        Ok(())
+    });
+}

@@ -307,6 +307,10 @@ impl Network for DirectNetwork {
         })
     }
 
+    fn unsent_bytes(&self, peer: ReplicaId) -> usize {
+        self.endpoint.unsent_bytes(peer).unwrap_or(0)
+    }
+
     fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
         self.endpoint.round_trip_ns(peer)
     }

@@ -82,6 +82,11 @@ impl PeerStreams {
         }
     }
 
+    /// Of the Data lane.
+    pub fn unsent_bytes(&self, quic: &Connection) -> usize {
+        self.out[lane_index(Lane::Data)].stream.unsent_bytes(quic)
+    }
+
     /// The number of frames that QUIC has not accepted yet.
     pub fn frames(&self) -> u64 {
         self.out.iter().map(|lane| lane.lengths.len() as u64).sum()

@@ -60,6 +60,11 @@ impl OutStream {
         self.bytes
     }
 
+    /// Including those that QUIC has accepted.
+    pub fn unsent_bytes(&self, quic: &Connection) -> usize {
+        self.bytes + quic.unsent_bytes(self.id)
+    }
+
     /// Passes on as much as QUIC accepts. There is room for more when a packet has come.
     pub fn write(&mut self, quic: &mut Connection) {
         while self.bytes > 0 {

@@ -90,6 +90,25 @@ fn control_frames_overtake_values_that_wait_for_the_path() {
     assert_eq!(world.received(1, 0, Lane::Control), 1);
 }
 
+#[test]
+fn values_count_as_unsent_until_they_have_left() {
+    let mut world = World::new(2, 7);
+    world.path.delay = millis(20);
+    world.run(SECOND, false);
+    // More than QUIC accepts at once.
+    for _ in 0..60 {
+        world.send_frame(0, 1, Lane::Data, 100_000);
+    }
+    let megabytes = [millis(30), 5 * SECOND].map(|time| {
+        world.run(time, false);
+        let bytes = world
+            .endpoint(0)
+            .unsent_bytes(synod_engine::ids::ReplicaId(2));
+        bytes.map(|bytes| bytes / 1_000_000)
+    });
+    assert_eq!(megabytes, [Some(5), Some(0)]);
+}
+
 /// Of 2,000 frames over a path that loses 2 % of its packets: those that took longer than the path does, and the copies sent.
 fn late_and_copied(delay: Duration) -> (usize, u64) {
     let mut world = World::new(2, 5);

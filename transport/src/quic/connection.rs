@@ -296,6 +296,12 @@ impl Connection {
         self.streams().write(id, chunk)
     }
 
+    /// How many bytes were written to a stream and have never been sent.
+    pub fn unsent_bytes(&self, id: StreamId) -> usize {
+        let established = self.established.as_ref();
+        established.map_or(0, |it| it.streams.unsent_bytes(id))
+    }
+
     /// The next bytes of a stream, if some have arrived.
     #[inline]
     pub fn read(&mut self, id: StreamId) -> Result<Option<Bytes>, Ended> {

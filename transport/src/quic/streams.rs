@@ -149,6 +149,11 @@ impl Streams {
         bytes as usize
     }
 
+    pub fn unsent_bytes(&self, id: StreamId) -> usize {
+        let stream = self.sending.iter().find(|(each, _)| *each == id);
+        stream.map_or(0, |(_, stream)| stream.unsent_bytes() as usize)
+    }
+
     /// The next chunk of a stream, if one has arrived.
     #[inline]
     pub fn read(&mut self, id: StreamId) -> Result<Option<Bytes>, Ended> {

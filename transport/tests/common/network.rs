@@ -155,6 +155,13 @@ impl Network for QuicNetwork {
         }
     }
 
+    fn unsent_bytes(&self, peer: ReplicaId) -> usize {
+        match self {
+            QuicNetwork::Tasks(network) => network.unsent_bytes(peer),
+            QuicNetwork::Loop(turning) => turning.get(|network| network.unsent_bytes(peer)),
+        }
+    }
+
     fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
         match self {
             QuicNetwork::Tasks(network) => network.round_trip_ns(peer),

@@ -9,6 +9,11 @@ use crate::flow::Flow;
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::paxos::thrift::Thrift;
 
+/// More than the frames of one slot add to its value.
+const FRAMING_BYTES: usize = 128;
+/// So much that is of no use may wait for a link. It is soon gone.
+const STALE_BYTES_MAX: usize = 32 << 10;
+
 /// What was sent to one peer.
 #[derive(Clone, Debug, Default)]
 pub struct Peer {
@@ -33,6 +38,8 @@ pub struct Peer {
     pub stuck_since: Time,
     /// So much is waiting for its disk that nothing more is sent.
     pub disk_is_behind: bool,
+    /// The same for its link.
+    link_is_behind: bool,
 }
 
 /// A value that was sent to a peer.
@@ -56,6 +63,7 @@ impl Peer {
     /// The maximum number of bytes that a slow peer may occupy in the leader's queues.
     pub fn has_room(&self, config: &Config) -> bool {
         !self.disk_is_behind
+            && !self.link_is_behind
             && !self.is_full(config)
             && self.unacknowledged.len() < config.peer_slots_max()
     }
@@ -99,6 +107,17 @@ impl Peer {
             self.patience.latency_ns = latency_ns;
             self.patience.expected_ns = sent.expected_ns;
             self.flow.delivered(now, sent.bytes, latency_ns);
+        }
+    }
+
+    /// So many bytes wait for its link. What it fetches elsewhere frees its window, although the same values still wait there. Without
+    /// this limit they would pile up, and when the peer is needed, nothing new would reach it for seconds.
+    pub fn note_unsent(&mut self, bytes: usize) {
+        let needed = self.unacknowledged_bytes + FRAMING_BYTES * self.unacknowledged.len();
+        self.link_is_behind = bytes > needed + STALE_BYTES_MAX;
+        if self.link_is_behind {
+            // That rate was not the link's.
+            self.flow = Flow::default();
         }
     }
 

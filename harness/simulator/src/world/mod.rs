@@ -425,7 +425,7 @@ impl<S: Seams> World<S> {
         } else {
             &mut member.inbox
         };
-        running.outbox.round_trips.set(self.links.round_trips(at));
+        running.outbox.paths.set(self.links.paths(self.now, at));
         let outcome = running.driver.turn(local, inbox);
         let divergence = running.driver.take_divergence();
         match outcome {

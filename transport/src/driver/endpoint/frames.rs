@@ -40,6 +40,15 @@ impl Endpoint {
         Some(connection.quic.round_trip_min()?.as_nanos() as u64)
     }
 
+    /// How much of the Data lane has not left for a connected peer.
+    pub fn unsent_bytes(&self, peer: ReplicaId) -> Option<usize> {
+        let connection = self.connections.get(self.links.connection(peer)?)?;
+        let Stage::Peer(streams) = &connection.stage else {
+            return None;
+        };
+        Some(streams.unsent_bytes(&connection.quic))
+    }
+
     /// Where a connected peer is.
     pub fn remote_address(&self, peer: ReplicaId) -> Option<SocketAddr> {
         let connection = self.connections.get(self.links.connection(peer)?)?;

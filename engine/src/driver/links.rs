@@ -1,4 +1,4 @@
-//! Telling the protocol how far away its peers are.
+//! What the network knows about the links to the peers: how long they are, and what waits for them.
 
 use super::Driver;
 use crate::ids::{REPLICAS_MAX, ReplicaSet, Time};
@@ -7,12 +7,12 @@ use crate::seams::{Network, SnapshotStore, StateMachine, Wal};
 
 impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     /// Asks the network, once for each heartbeat.
-    pub(super) fn take_round_trips(&mut self, now: Time) {
-        if now < self.round_trips_at {
+    pub(super) fn look_at_links(&mut self, now: Time) {
+        if now < self.links_at {
             return;
         }
         let config = self.replica.config();
-        self.round_trips_at = now.plus(config.timers.heartbeat_ns);
+        self.links_at = now.plus(config.timers.heartbeat_ns);
         for peer in ReplicaSet::first(REPLICAS_MAX)
             .without(config.replica)
             .iter()
@@ -20,6 +20,11 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             if let Some(time_ns) = self.network.round_trip_ns(peer) {
                 let input = Input::RoundTrip { peer, time_ns };
                 self.replica.step(now, input, &mut self.out);
+            }
+            if self.replica.leads() && self.replica.config().voters.contains(peer) {
+                let bytes = self.network.unsent_bytes(peer);
+                self.replica
+                    .step(now, Input::Unsent { peer, bytes }, &mut self.out);
             }
         }
     }
