@@ -15,7 +15,14 @@ impl Replica {
         let heartbeat = self.heartbeat(now, self.heartbeat_role(now));
         out.send(peer, Message::Heartbeat(heartbeat));
         match &mut self.role {
-            Role::Leader(leader) => leader.pause_stream(peer),
+            Role::Leader(leader) => {
+                leader.pause_stream(peer);
+                if self.config.prefers(peer) {
+                    // If it has just started, it would have to wait for leases that it may have granted before.
+                    let ready_at = now.plus(self.slots.members().lease_hold_ns());
+                    leader.yields_at = leader.yields_at.max(ready_at);
+                }
+            }
             Role::Candidate(candidate) => {
                 // Nobody may hear of a ballot before its own promise is durable.
                 if candidate.announced && self.config.voters.contains(peer) {

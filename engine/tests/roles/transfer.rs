@@ -391,3 +391,21 @@ fn a_replica_whose_disk_hangs_is_not_preferred() {
     let successor = one.replica.successor(synod_engine::Time(one.now), None);
     assert_eq!(successor, Ok(ReplicaId(2)));
 }
+
+#[test]
+fn a_preferred_replica_that_may_have_restarted_is_not_asked_within_a_lease() {
+    let mut config = config(3);
+    config.preferred_leader = Some(ReplicaId(3));
+    config.timers.lease.interval_ns = 2_000 * MS;
+    let (mut one, own) = followed(config);
+    // The terms of the lease.
+    one.receive(3, accepted(own, 2));
+    one.receive(2, accepted(own, 2));
+    one.at(9_500).step(Input::LinkReady(ReplicaId(3)));
+    let transfers = [11_500, 11_600].map(|ms| {
+        one.at(ms).receive(3, following(own, 2));
+        one.tick();
+        one.count(metrics::TRANSFERS)
+    });
+    assert_eq!(transfers, [0, 1]);
+}
