@@ -276,6 +276,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
                 self.is_retiring = true;
             }
             Err(TransferRefusal::NotLeader) => {}
+            Err(TransferRefusal::UnderWay) => self.is_retiring = true,
             Err(why) => tracing::info!("this leader ends without a successor: {why}"),
         }
     }
