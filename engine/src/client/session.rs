@@ -77,7 +77,7 @@ pub struct Session {
     probing: bool,
     /// See [`Session::take_wish_for_others`].
     wishes_others: bool,
-    /// When queries that any replica may answer last went to another one.
+    /// When queries that any replica may answer last went to another one, or one was doubted.
     reader_changed_at: Time,
     /// How often they were taken from the leader only because time had passed.
     reader_returns: u32,

@@ -167,6 +167,21 @@ fn queries_do_not_return_to_a_silent_replica_before_it_has_answered() {
 }
 
 #[test]
+fn a_replica_that_was_silent_is_tried_again_after_a_while_unless_its_port_is_closed() {
+    for (is_closed, expected) in [(false, 2), (true, 1)] {
+        let (mut client, later) = (reading(), Time(10_500 * MS));
+        client.tick(Time(500 * MS));
+        assert_eq!(sent(&mut client, Time(500 * MS)), [1]);
+        if is_closed {
+            client.on_doubted(later, ReplicaId(2));
+        }
+        client.on_message(later, ReplicaId(1), answer(1));
+        client.query(later, ONE, 1).unwrap();
+        assert_eq!(sent(&mut client, later), [expected]);
+    }
+}
+
+#[test]
 fn queries_are_repeated_when_their_connection_is_replaced() {
     let mut client = reading();
     client.on_connected(Time(0), ReplicaId(2));

@@ -56,9 +56,10 @@ impl Session {
     }
 
     /// The port of this replica refuses packets, although its connection has not ended yet. Queries that any replica may answer go
-    /// elsewhere, until there is another connection.
+    /// elsewhere for a while, or until there is another connection.
     pub fn on_doubted(&mut self, now: Time, replica: ReplicaId) {
         self.routing.doubt(replica);
+        self.reader_changed_at = now;
         if self.is_reader(replica) {
             self.ask_next(now);
         }
@@ -136,6 +137,10 @@ impl Session {
             self.events.push_back(Event::Answers(answers));
         }
         let is_due = now.since(self.reader_changed_at) >= FALLBACK_NS << self.reader_returns;
+        if is_due {
+            // Those who were silent get no queries, so nothing else would show that they are back.
+            self.routing.trust_all();
+        }
         if is_due && self.routing.reads_from_leader() {
             self.reader_returns = (self.reader_returns + 1).min(FALLBACK_DOUBLINGS_MAX);
             self.spare_leader(now);
