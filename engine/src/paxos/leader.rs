@@ -51,7 +51,7 @@ pub struct Leader {
     peers: Vec<Peer>,
     /// From proposal to choice.
     flow: Flow,
-    slowdown: Slowdown,
+    pub slowdown: Slowdown,
     thrift: Option<Thrift>,
     /// When something was last chosen, a replica that is needed came closer, or this leadership began.
     progress_at: Time,

@@ -40,7 +40,7 @@ impl Replica {
             PrepareVerdict::Promise => {
                 self.note_candidate(&prepare);
                 if prepare.successor_of != Ballot::ZERO && self.config.prefers(from) {
-                    self.preference.note_attempt();
+                    self.preference.note_attempt(now);
                 }
                 self.step_down_below(now, ballot);
                 let lsn = self.persist.append(now, Record::Promised { ballot }, out);
@@ -347,7 +347,7 @@ impl Replica {
         self.election.on_leader(now, ballot, &self.config);
         self.record_leader(ballot, Some(ballot.replica));
         if self.config.prefers(from) {
-            self.preference.forget_attempts();
+            self.preference.note_leading(now);
         }
         self.learn_from_leader(now, ballot, commit_index, out);
         self.start_voting(now, ballot, commit_index, out);

@@ -185,6 +185,9 @@ impl Replica {
             && let Some(handover) = &mut leader.handover
         {
             handover.is_urgent = is_urgent;
+            if is_urgent && self.config.prefers(self.config.replica) {
+                self.preference.best_bytes_per_s = leader.slowdown.best_bytes_per_s;
+            }
             leader.excused_until = now.plus(YIELD_AFTER_NS);
         }
         true

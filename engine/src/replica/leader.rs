@@ -174,6 +174,7 @@ impl Replica {
             }
         }
         leader.follow_round_trips(&self.election.round_trips);
+        leader.slowdown.best_bytes_per_s = std::mem::take(&mut self.preference.best_bytes_per_s);
         leader.recovered = values.into();
         let ballot = leader.ballot;
         self.role = Role::Leader(leader);

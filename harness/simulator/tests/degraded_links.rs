@@ -14,7 +14,10 @@ const BYTES_PER_S: u64 = 500_000;
 
 /// With its leader.
 fn at_work(seed: u64) -> Result<(World, ReplicaId), Violation> {
-    let mut plan = Plan::calm(3, seed);
+    at_work_with(Plan::calm(3, seed))
+}
+
+fn at_work_with(mut plan: Plan) -> Result<(World, ReplicaId), Violation> {
     // Heartbeats overtake long values, as they do in QUIC.
     plan.links.reorders = true;
     plan.segment_bytes = 8 << 20;
@@ -135,6 +138,24 @@ fn what_a_follower_has_fetched_does_not_pile_up_before_its_link() {
             let bytes = world.links.paths(world.now, first).unsent_bytes[usize::from(behind.0)];
             assert!(bytes < BYTES_PER_S as usize, "seed {seed}: {bytes} bytes");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_preferred_leader_with_narrow_links_does_not_come_back_to_stay() {
+    with_seeds(1, |seed| {
+        let (mut plan, (_, first)) = (Plan::calm(3, seed), at_work(seed)?);
+        plan.preferred_leader = Some(first);
+        let (mut world, _) = at_work_with(plan)?;
+        narrow(&mut world, first);
+        // It has no trouble to follow.
+        for other in followers(&world, first) {
+            world.links.heal(other, first);
+        }
+        world.run_ms(25_000)?;
+        assert_eq!(world.counter(first, metrics::LINK_HANDOVERS), 2);
+        assert_eq!(total(&world, metrics::TRANSFERS), 3);
         Ok(())
     });
 }

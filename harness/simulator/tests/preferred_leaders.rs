@@ -38,7 +38,7 @@ fn one_that_has_failed_as_leader_is_not_tried_again_soon() {
         let leads = |world: &World| world.serving() == Some(PREFERRED);
         world.run_until(30_000, "handover", leads)?;
         // That success is what counts from now on.
-        world.run_ms(100)?;
+        world.run_ms(10_100)?;
         world.pause(PREFERRED, world.now + 1_000 * MS);
         world.run_ms(2_000)?;
         world.run_until(10_000, "second handover", leads)

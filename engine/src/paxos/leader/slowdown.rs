@@ -23,7 +23,7 @@ pub struct Slowdown {
     looked_at: Time,
     period: Period,
     /// The highest rate of a period in which values mostly did not wait.
-    best_bytes_per_s: u64,
+    pub best_bytes_per_s: u64,
     episode: Option<Episode>,
 }
 
