@@ -6,12 +6,11 @@
 
 use crate::checked_values::CHECKED_BYTES_MAX;
 use crate::client::REQUEST_BYTES_MAX;
-use crate::config::{
-    Config, FETCHES_PER_TURN_MAX, Limits, SNAPSHOT_PARTS_AHEAD, unsynced_with_promises_max,
-};
+use crate::config::{Config, FETCHES_PER_TURN_MAX, Limits, unsynced_with_promises_max};
 use crate::message::{MEMORY_PER_BYTE_MAX, SNAPSHOT_PART_BYTES_MAX, Value};
 use crate::output::Outgoing;
 use crate::paxos::cache::CACHE_SLOTS_MAX;
+use crate::paxos::download::parts_ahead;
 use crate::paxos::fetches::FETCH_SLOTS_MAX;
 use crate::queries::{QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES, QUERY_QUEUES_BYTES_MAX};
 use crate::reply::REPLIES_BYTES_MAX;
@@ -123,7 +122,7 @@ fn of_snapshots(limits: &Limits) -> Lines {
         ("snapshot_parts_out", READING_MAX * SNAPSHOT_PART_BYTES_MAX),
         (
             "snapshot_parts_in",
-            SNAPSHOT_PARTS_AHEAD as usize * limits.snapshot_part_bytes as usize,
+            parts_ahead(limits, u64::MAX) as usize * limits.snapshot_part_bytes as usize,
         ),
     ]
 }

@@ -1,15 +1,16 @@
 //! The download of a snapshot by a replica that is far behind. It requests a few parts ahead, so that the receiver
 //! limits what is under way, and a lost part or broken connection costs only those parts.
 
-use crate::config::{Config, Limits, SNAPSHOT_PARTS_AHEAD};
+use crate::config::{Config, Limits, SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_MAX};
 use crate::ids::{ReplicaId, Slot, Time};
-use crate::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
+use crate::message::{FetchSnapshot, SNAPSHOT_PART_BYTES_MAX, SnapshotInfo, SnapshotPart};
 use crate::wire::slow_transfer_ns;
 
 #[derive(Clone, Debug)]
 pub struct Download {
     source: ReplicaId,
     part_bytes: u32,
+    pub parts_ahead: u64,
     /// The snapshot, which is unknown until the first part arrives.
     snapshot: Option<SnapshotInfo>,
     /// Every byte before this offset has arrived.
@@ -43,6 +44,7 @@ impl Download {
         Download {
             source,
             part_bytes,
+            parts_ahead: SNAPSHOT_PARTS_AHEAD,
             snapshot: None,
             received: 0,
             asked: 0,
@@ -174,7 +176,11 @@ impl Download {
         let (snapshot, limit, end) = match self.snapshot {
             None => (None, 1, 1),
             Some(snapshot) => {
-                let limit = self.received + SNAPSHOT_PARTS_AHEAD * u64::from(self.part_bytes);
+                // A far source may have a narrow path too, so no more is requested than has arrived already.
+                let part_bytes = u64::from(self.part_bytes);
+                let parts =
+                    (self.received / part_bytes).clamp(SNAPSHOT_PARTS_AHEAD, self.parts_ahead);
+                let limit = self.received + parts * part_bytes;
                 (Some(snapshot), limit, snapshot.bytes)
             }
         };
@@ -204,6 +210,14 @@ impl Download {
             self.retry_at.max(self.progress_at.plus(retry_ns))
         }
     }
+}
+
+/// How many parts to request ahead: what the source may send within a round trip, as far as one lane carries that.
+pub fn parts_ahead(limits: &Limits, round_trip_ns: u64) -> u64 {
+    let bytes = limits.snapshot_bytes_per_s.saturating_mul(round_trip_ns) / 1_000_000_000;
+    let bytes = bytes.min(SNAPSHOT_PARTS_AHEAD * SNAPSHOT_PART_BYTES_MAX as u64);
+    let parts = bytes.div_ceil(limits.snapshot_part_bytes.into());
+    parts.clamp(SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_MAX)
 }
 
 /// How long a part may take on a narrow link, or at the rate to which its source keeps.

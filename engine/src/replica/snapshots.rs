@@ -7,7 +7,7 @@ use crate::members::Members;
 use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart};
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
-use crate::paxos::download::{Download, PartVerdict, part_ns};
+use crate::paxos::download::{Download, PartVerdict, part_ns, parts_ahead};
 use crate::paxos::offers::{Lag, OfferVerdict};
 use crate::paxos::optional_downloads::OfferAnswer;
 use crate::paxos::repair::Repair;
@@ -195,7 +195,7 @@ impl Replica {
             self.end_download(out);
             return self.catch_up(now, 0, out);
         }
-        // Another source begins again, so one that is alive gets as long as all parts under way may take.
+        // Another source begins again, so one that is alive gets as long as several parts may take.
         let mut patience_ns = self.config.timers.election_timeout_ns;
         if self
             .election
@@ -219,6 +219,8 @@ impl Replica {
             }
         }
         let (source, retry_ns) = (download.source(), download.retry_ns(&self.config));
+        download.parts_ahead =
+            parts_ahead(&self.config.limits, self.election.round_trips.ns(source));
         while let Some(fetch) = download.ask(now, retry_ns) {
             self.counters.snapshot_parts_asked += 1;
             out.send(source, Message::FetchSnapshot(fetch));

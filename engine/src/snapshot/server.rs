@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 
-use crate::config::SNAPSHOT_PARTS_AHEAD;
+use crate::config::{SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_MAX};
 use crate::ids::{Slot, Time};
 use crate::message::SNAPSHOT_PART_BYTES_MAX;
 use crate::output::PartForPeer;
 
 /// The maximum number of parts waiting to be read. Further requests are dropped, and the peers repeat them.
-const WAITING_MAX: usize = 32;
+const WAITING_MAX: usize = 4 * SNAPSHOT_PARTS_AHEAD_MAX as usize;
 /// The maximum number of parts that the store reads at a time.
 pub const READING_MAX: usize = 8;
 

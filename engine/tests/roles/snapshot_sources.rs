@@ -1,7 +1,8 @@
 //! Whom a replica asks for a snapshot that it needs.
 
-use synod_engine::ids::Slot;
+use synod_engine::ids::{ReplicaId, Slot};
 use synod_engine::message::{HeartbeatRole, Message, SnapshotInfo, SnapshotPart};
+use synod_engine::replica::Input;
 
 use super::ballot;
 use super::one::{MS, One, accept, config, heartbeat, leading, set, value};
@@ -144,4 +145,27 @@ fn the_only_source_is_asked_afresh_when_it_no_longer_has_the_snapshot() {
     }
     asked_for.dedup();
     assert_eq!(asked_for, [None, Some(1), None, Some(2)]);
+}
+
+#[test]
+fn more_parts_are_requested_ahead_from_a_far_source() {
+    let asked = [1, 20, 80].map(|round_trip_ms| {
+        let mut one = One::new(config(3));
+        let (peer, time_ns) = (ReplicaId(2), round_trip_ms * MS);
+        one.step(Input::RoundTrip { peer, time_ns });
+        let part = |nth: u64| SnapshotPart {
+            snapshot: SnapshotInfo {
+                slot: Slot(90),
+                bytes: 1 << 30,
+                checksum: 0,
+            },
+            offset: nth * (256 << 10),
+            bytes: vec![0; 256 << 10].into(),
+        };
+        let mut requests =
+            (0..30).map(|nth| one.receive(2, Message::SnapshotPart(part(nth))).len());
+        assert_eq!(requests.next(), Some(4));
+        requests.fold(4, |open, more| open - 1 + more)
+    });
+    assert_eq!(asked, [4, 11, 16]);
 }
