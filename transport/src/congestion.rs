@@ -34,6 +34,8 @@ const PACKETS_MIN: u64 = 10;
 const FLOOR_BYTES_MAX: u64 = 90_000;
 /// A connection may have at least this many packets in flight until the rate of its path is known.
 const PACKETS_FIRST: u64 = 44;
+/// Two flights that are lost within this time have the same cause.
+const COLLAPSE_NS: u64 = 1_000_000_000;
 /// A path counts as congested for so long after the window was reduced.
 const CONGESTED_NS: u64 = 60_000_000_000;
 
@@ -44,7 +46,27 @@ pub struct Congestion {
     losses: Losses,
     /// When the window was last reduced. Older losses say nothing about the current window.
     reduced_at: Option<Time>,
+    /// Bytes in flight at the last acknowledgement.
+    in_flight: u64,
+    flight: Flight,
     path: Path,
+}
+
+/// What was in flight when the window was last reduced.
+#[derive(Clone, Default)]
+struct Flight {
+    bytes: u64,
+    lost_bytes: u64,
+    /// Most of the one shortly before was lost.
+    follows_loss: bool,
+}
+
+impl Flight {
+    /// How much may have arrived, if most of it was lost.
+    fn survivors(&self) -> Option<u64> {
+        let bytes = self.bytes.saturating_sub(self.lost_bytes);
+        Some(bytes.max(FLOOR_BYTES_MAX)).filter(|bytes| self.lost_bytes > *bytes)
+    }
 }
 
 impl Congestion {
@@ -53,6 +75,8 @@ impl Congestion {
             cubic: Cubic::default(),
             losses: Losses::new(u64::from(mtu)),
             reduced_at: None,
+            in_flight: 0,
+            flight: Flight::default(),
             path: Path::new(u64::from(mtu)),
         }
     }
@@ -91,6 +115,7 @@ impl Congestion {
 
     /// All packets of an acknowledgement have been reported, and `in_flight` bytes remain.
     pub fn end_acks(&mut self, now: Time, in_flight: u64) {
+        self.in_flight = in_flight;
         let allowed = self.window();
         self.path.end_acks(now, in_flight, allowed, self.losses.mtu);
     }
@@ -99,14 +124,35 @@ impl Congestion {
     pub fn congested(&mut self, now: Time, sent: Time, is_persistent: bool, lost_bytes: u64) {
         // An explicit congestion mark from a router always counts.
         let said = lost_bytes == 0 || is_persistent;
-        if self.is_answered(sent) || !(self.losses.lost(lost_bytes) || said) {
+        if self.is_answered(sent) {
+            return self.keep_to_survivors(lost_bytes);
+        }
+        if !(self.losses.lost(lost_bytes) || said) {
             return;
         }
         self.cubic.reduce(now, is_persistent, self.losses.mtu);
         // The measurement starts again. A full queue loses a tenth of the packets in a round trip, so every random
         // loss among the next thousands of packets would otherwise look like congestion and reduce the window again.
         self.losses = Losses::new(self.losses.mtu);
-        self.reduced_at = Some(now);
+        let before = self.reduced_at.replace(now);
+        let is_soon = before.is_some_and(|at| now.since(at) < COLLAPSE_NS);
+        self.flight = Flight {
+            bytes: self.in_flight,
+            lost_bytes: 0,
+            follows_loss: is_soon && self.flight.survivors().is_some(),
+        };
+        self.keep_to_survivors(lost_bytes);
+    }
+
+    /// If most of two flights in a row is lost, the path has collapsed, and Cubic would flood it for a dozen round trips. So no more is sent than may
+    /// have arrived, and slow start follows, much as with the reduction bound of RFC 6937. A single flight may have met a short outage.
+    fn keep_to_survivors(&mut self, lost_bytes: u64) {
+        self.flight.lost_bytes += lost_bytes;
+        if self.flight.follows_loss
+            && let Some(bytes) = self.flight.survivors()
+        {
+            self.cubic.restart_from(bytes);
+        }
     }
 
     /// Packets have this size from now on.
@@ -289,6 +335,26 @@ mod tests {
         assert!(lose(controller(), true, u64::from(MTU)));
         assert!(lose(controller(), false, 0));
         assert!(lose(controller(), false, 100 * u64::from(MTU)));
+    }
+
+    #[test]
+    fn when_most_of_two_flights_is_lost_the_next_one_is_no_larger_than_the_rest() {
+        // Each flight has a megabyte, and its losses are found in two halves.
+        let window = |lost: [u64; 2], apart_ns| {
+            let mut congestion = controller();
+            for (now, bytes) in [Time(0), Time(apart_ns)].into_iter().zip(lost) {
+                congestion.end_acks(now, 1_000_000);
+                congestion.congested(now, now, false, bytes / 2);
+                congestion.congested(now, now, false, bytes / 2);
+            }
+            congestion.window()
+        };
+        assert_eq!(window([800_000; 2], 1), 200_000);
+        assert_eq!(window([1_000_000; 2], 1), FLOOR_BYTES_MAX);
+        let of_cubic = 513_802;
+        assert_eq!(window([400_000, 800_000], 1), of_cubic);
+        assert_eq!(window([800_000, 400_000], 1), of_cubic);
+        assert_eq!(window([800_000; 2], SECOND), of_cubic);
     }
 
     #[test]

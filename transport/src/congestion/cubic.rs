@@ -70,6 +70,11 @@ impl Cubic {
         }
     }
 
+    /// The window is at most this, and doubles from there up to the threshold.
+    pub fn restart_from(&mut self, bytes: u64) {
+        self.window = self.window.min(bytes as f64);
+    }
+
     /// A queue was full. If nothing has arrived for long, the window begins again with the least.
     pub fn reduce(&mut self, now: Time, is_persistent: bool, mtu: u64) {
         let mtu = mtu as f64;
