@@ -340,7 +340,7 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
         (&["cluster", "up"], &|| !files(&data).is_empty()),
         (&["cluster", "up"], &|| runs(" probe start ")),
         (&["cluster", "up"], &replica_runs),
-        (&load, &|| runs(" load --config ")),
+        (&load, &|| runs(" load-process --config ")),
     ];
     for (arguments, moment) in moments {
         for signal in [Signal::INT, Signal::HUP] {
@@ -354,7 +354,9 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
     load.extend(["--fault", "isolate follower at 290s for 5s"]);
     load[2] = "2";
     let mut child = started(&bed, &load);
-    wait_until("the load does not begin", || runs(" load --config "));
+    wait_until("the load does not begin", || {
+        runs(" load-process --config ")
+    });
     child.kill().expect("our child");
     child.wait().expect("our child");
     wait_until("a process stays", || {
@@ -366,7 +368,9 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
     let name = load.iter_mut().find(|word| **word == "test");
     *name.expect("its name") = "other";
     let mut other = started(&bed, &load);
-    wait_until("the load does not begin", || runs(" load --config "));
+    wait_until("the load does not begin", || {
+        runs(" load-process --config ")
+    });
     let down = bed.done(&["down"]);
     assert!(down.stderr.contains("run test left"), "{}", down.stderr);
     assert!(
