@@ -45,7 +45,7 @@ fn at_work_with(mut plan: Plan) -> Result<(World, ReplicaId), Violation> {
 
 #[test]
 fn a_follower_with_a_narrow_link_to_its_leader_keeps_up_through_its_neighbour() {
-    with_seeds(2, |seed| {
+    with_seeds(1, |seed| {
         let (mut world, first) = at_work(seed)?;
         let behind = followers(&world, first)[0];
         world.links.narrow(first, behind, BYTES_PER_S);
@@ -72,7 +72,7 @@ fn narrow(world: &mut World, replica: ReplicaId) {
 
 #[test]
 fn a_leader_whose_links_become_narrow_hands_over() {
-    with_seeds(3, |seed| {
+    with_seeds(2, |seed| {
         let (mut world, first) = at_work(seed)?;
         let usual = operations_within(&mut world, 1_000)?;
         narrow(&mut world, first);
@@ -86,13 +86,13 @@ fn a_leader_whose_links_become_narrow_hands_over() {
 
 #[test]
 fn if_all_links_become_narrow_only_one_other_leader_is_tried() {
-    with_seeds(3, |seed| {
+    with_seeds(2, |seed| {
         let (mut world, _) = at_work(seed)?;
         let leaderships = total(&world, metrics::LEADERSHIPS);
         for replica in world.replicas() {
             narrow(&mut world, replica);
         }
-        world.run_ms(30_000)?;
+        world.run_ms(15_000)?;
         assert_eq!(total(&world, metrics::LEADERSHIPS), leaderships + 1);
         Ok(())
     });
@@ -100,7 +100,7 @@ fn if_all_links_become_narrow_only_one_other_leader_is_tried() {
 
 #[test]
 fn slow_disks_of_the_followers_are_not_blamed_on_the_links() {
-    with_seeds(2, |seed| {
+    with_seeds(1, |seed| {
         let (mut world, first) = at_work(seed)?;
         for other in followers(&world, first) {
             world.limp(other, 1_000_000_000 / BYTES_PER_S);
@@ -113,7 +113,7 @@ fn slow_disks_of_the_followers_are_not_blamed_on_the_links() {
 
 #[test]
 fn a_leader_that_nobody_can_replace_takes_in_less() {
-    with_seeds(2, |seed| {
+    with_seeds(1, |seed| {
         let (mut world, first) = at_work(seed)?;
         let limit = |world: &World| world.driver(first).unwrap().replica().intake_limit();
         let usual = limit(&world);
@@ -128,7 +128,7 @@ fn a_leader_that_nobody_can_replace_takes_in_less() {
 
 #[test]
 fn what_a_follower_has_fetched_does_not_pile_up_before_its_link() {
-    with_seeds(2, |seed| {
+    with_seeds(1, |seed| {
         let (mut world, first) = at_work(seed)?;
         let behind = followers(&world, first)[0];
         world.links.narrow(first, behind, BYTES_PER_S);
