@@ -30,7 +30,7 @@ from paths import paths
 from reference import reference
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, steady, steady_lingering
-from uneven import uneven
+from uneven import partial_failures, uneven
 
 TLS = ("raft-rs", "tls")
 # The key-value store, whose values have 100 bytes.
@@ -322,6 +322,7 @@ ROWS = [
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("paths", "reordering, short queues, losses and bursts", 20, paths),
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
+    ("partial", "links that become narrow, and a deaf leader", 5, partial_failures),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
 

@@ -1,10 +1,12 @@
-"""The row of targets.py about clusters with one replica that is far away, or one disk that hangs."""
+"""The rows of targets.py about clusters with one replica that is far away, one disk that hangs, or links that fail in part."""
 
 from runs import p50, summary, throughput
 
 FAR = """places = 3
 links."1-3" = { delay_ms = 40 }
 links."2-3" = { delay_ms = 40 }
+"""
+ONE_NARROW = """links."1-3" = { mbit_per_s = 10 }
 """
 LIGHT = ["--rate", 20_000]
 
@@ -13,7 +15,6 @@ def uneven(runs):
     """The two near replicas usually elect one of themselves before they hear the third. Freezing a disk needs root."""
     file = runs.arguments.out / "far.toml"
     file.write_text(FAR)
-    # A name, the load, the fault, and the seconds.
     cases = [
         ("the near follower dies", [*LIGHT, "--network", file], "kill follower at 4s for 5500ms", 10),
         ("the near leader dies", [*LIGHT, "--network", file], "kill leader at 1s", 10),
@@ -21,6 +22,25 @@ def uneven(runs):
         ("the leader's disk hangs", ["--rate", 100_000], "freeze leader at 500ms for 2500ms", 4),
         ("the same at full load", [], "freeze leader at 500ms for 2500ms", 4),
     ]
+    return during_faults(runs, cases)
+
+
+def partial_failures(runs):
+    """Replica 1 usually wins the first election."""
+    file = runs.arguments.out / "one-narrow.toml"
+    file.write_text(ONE_NARROW)
+    cases = [
+        ("the leader's links become narrow", [], "narrow leader at 0s for 8s", 8),
+        ("all links become narrow", [], "narrow all at 0s for 8s", 8),
+        ("all links become long", [], "delay 40ms at 0s for 4s", 4),
+        ("the leader goes deaf", ["--rate", 1000], "deafen leader at 500ms for 1s", 2),
+        ("only a narrow link remains", ["--network", file, "--rate", 3000, "--payload", 1024], "kill 2 at 4s for 8s", 12),
+    ]
+    return during_faults(runs, cases)
+
+
+def during_faults(runs, cases):
+    """Each case has a name, the load, the fault, and the seconds."""
     figures, before = {}, len(runs.failures)
     for name, load, fault, seconds in cases:
         (results,) = runs.several([*load, "--segment-mib", 64, "--fault", fault], seconds=seconds, warmup=1)
