@@ -359,7 +359,7 @@ def measure(name, title, way, arguments):
         "title": title,
         "figures": figures,
         "problems": runs.failures,
-        "network": last["network"],
+        "network": last["network"].replace(f"{runs.arguments.out}/", ""),
         "durability": last["durability"],
         "machine": last["machine"],
         "commit": last["commit"],
