@@ -252,7 +252,7 @@ pub const BUGS: &[Bug] = &[
         AGREEMENT,
         &[edit(
             LEADER,
-            "let next = self.next;«» let Some(peer)",
+            "waited_ns));«» let Some(peer)",
             "self.tally.acknowledge(from, received.min(next.previous()));",
         )],
     ),
@@ -307,7 +307,7 @@ pub const BUGS: &[Bug] = &[
         LIVENESS,
         &[edit(
             ELECTION,
-            "now.plus(«self.random.below(range)»)",
+            "<< doublings; self.campaign_at = now.plus(«self.random.below(range)»)",
             "range / 2",
         )],
     ),
@@ -399,7 +399,7 @@ pub const BUGS: &[Bug] = &[
         LIVENESS,
         &[edit(
             "engine/src/paxos/leader/peer.rs",
-            "«!self.disk_is_behind && !self.is_full(config) \
+            "«!self.disk_is_behind && !self.link_is_behind && !self.is_full(config) \
              && self.unacknowledged.len() < config.peer_slots_max()»",
             "true",
         )],

@@ -10,6 +10,7 @@ mod lifetime;
 mod offers;
 mod orders;
 mod packets;
+mod partial;
 mod paths;
 mod queries;
 mod reads;
@@ -183,6 +184,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         lifetime::BUGS,
         paths::BUGS,
         uneven::BUGS,
+        partial::BUGS,
         orders::BUGS,
         offers::BUGS,
         reads::BUGS,
