@@ -159,3 +159,19 @@ fn a_preferred_leader_with_narrow_links_does_not_come_back_to_stay() {
         Ok(())
     });
 }
+
+#[test]
+fn a_follower_that_is_needed_gets_its_stream_without_a_pause() {
+    with_seeds(1, |seed| {
+        let (mut world, first) = at_work(seed)?;
+        let others = followers(&world, first);
+        world.links.narrow(first, others[0], BYTES_PER_S);
+        world.run_ms(300)?;
+        let resent = world.counter(first, metrics::ACCEPTS_RESENT);
+        world.crash(others[1]);
+        assert!(longest_gap_ms(&mut world, 4_000)? > 1_000, "it was behind");
+        assert_eq!(world.counter(first, metrics::ACCEPTS_RESENT), resent);
+        assert_eq!(world.counter(others[0], metrics::SLOTS_FETCHED), 0);
+        Ok(())
+    });
+}
