@@ -16,6 +16,7 @@ mod queries;
 mod reads;
 mod recovery;
 mod remarks;
+mod resignations;
 mod savings;
 mod sessions;
 mod snapshots;
@@ -185,6 +186,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         paths::BUGS,
         uneven::BUGS,
         partial::BUGS,
+        resignations::BUGS,
         orders::BUGS,
         offers::BUGS,
         reads::BUGS,
