@@ -166,3 +166,19 @@ fn what_was_requested_from_a_peer_that_is_gone_is_requested_from_another() {
     assert_eq!(one.step(gone), [to(&[2], fetch(2, 9))]);
     assert_eq!(one.receive(2, chosen(2, &["b"])), [to(&[2], fetch(3, 9))]);
 }
+
+#[test]
+fn a_link_that_holds_useless_values_gets_new_ones_once_it_is_empty() {
+    let (mut one, _) = One::established(config(3));
+    let peer = ReplicaId(2);
+    let inputs = [
+        Input::Unsent {
+            peer,
+            bytes: 1 << 20,
+        },
+        Input::Entry(request(10).into()),
+        Input::Unsent { peer, bytes: 0 },
+    ];
+    let is_sent = inputs.map(|input| one.step(input).iter().any(|sent| sent.to.contains(peer)));
+    assert_eq!(is_sent, [false, false, true]);
+}

@@ -10,7 +10,7 @@ use synod_engine::wire::client::TransferRefusal;
 
 use super::ballot;
 use super::one::{
-    ME, MS, One, accept, accepted, config, heartbeat, leading, prepare, promise, request, to,
+    ME, MS, One, accept, accepted, config, heartbeat, leading, prepare, promise, request, to, value,
 };
 
 fn take_over(ballot: Ballot, commit_index: u64) -> Message {
@@ -408,4 +408,15 @@ fn a_preferred_replica_that_may_have_restarted_is_not_asked_within_a_lease() {
         one.count(metrics::TRANSFERS)
     });
     assert_eq!(transfers, [0, 1]);
+}
+
+/// A leader with slow links asks without waiting for that.
+#[test]
+fn a_successor_that_lacks_a_value_does_not_take_an_older_one_for_chosen() {
+    let (mut one, leader) = (One::new(config(3)), ballot(3, 2));
+    one.receive(3, accept(ballot(2, 3), 1, 0, value("never chosen")));
+    one.receive(2, leading(leader, 0));
+    one.receive(2, take_over(leader, 1));
+    assert_eq!(one.count(metrics::ELECTIONS), 1);
+    assert_eq!(one.replica.commit_index(), Slot(0));
 }
