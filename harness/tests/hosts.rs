@@ -329,6 +329,7 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
         let lines = processes_of(bed.directory.path());
         lines.iter().any(|line| line.contains(words))
     };
+    let load_runs = || runs(" load-process --config ");
     let replica_runs = || {
         let lines = processes_of(bed.directory.path());
         let replica =
@@ -340,7 +341,7 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
         (&["cluster", "up"], &|| !files(&data).is_empty()),
         (&["cluster", "up"], &|| runs(" probe start ")),
         (&["cluster", "up"], &replica_runs),
-        (&load, &|| runs(" load-process --config ")),
+        (&load, &load_runs),
     ];
     for (arguments, moment) in moments {
         for signal in [Signal::INT, Signal::HUP] {
@@ -354,9 +355,7 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
     load.extend(["--fault", "isolate follower at 290s for 5s"]);
     load[2] = "2";
     let mut child = started(&bed, &load);
-    wait_until("the load does not begin", || {
-        runs(" load-process --config ")
-    });
+    wait_until("the load does not begin", load_runs);
     child.kill().expect("our child");
     child.wait().expect("our child");
     wait_until("a process stays", || {
@@ -368,9 +367,7 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
     let name = load.iter_mut().find(|word| **word == "test");
     *name.expect("its name") = "other";
     let mut other = started(&bed, &load);
-    wait_until("the load does not begin", || {
-        runs(" load-process --config ")
-    });
+    wait_until("the load does not begin", load_runs);
     let down = bed.done(&["down"]);
     assert!(down.stderr.contains("run test left"), "{}", down.stderr);
     assert!(
