@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use synod_process::failure::describe;
-use synod_transport::Renewal;
+use synod_transport::{Clock, Identity, Renewal};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::certificates::{Certificates, left};
@@ -30,14 +30,7 @@ pub fn start(certificates: Certificates, renewal: Renewal) -> anyhow::Result<()>
             let _ = wake.try_send(());
         }
     });
-    let stamps = stamps(&certificates);
-    let watch = Watch {
-        certificates,
-        renewal,
-        tried: stamps,
-        seen: stamps,
-        end: EndNotice::default(),
-    };
+    let watch = Watch::new(certificates, renewal);
     std::thread::Builder::new()
         .name("certificates".into())
         .spawn(move || watch.run(&woken))
@@ -52,6 +45,8 @@ struct Watch {
     tried: Stamps,
     /// How they were at the last look.
     seen: Stamps,
+    /// What was last read, if it was not valid at that time. It may become valid while the files stay the same.
+    waiting: Option<Identity>,
     end: EndNotice,
 }
 
@@ -60,13 +55,25 @@ type Stamp = Option<(u64, u64, i64, i64)>;
 type Stamps = [Stamp; 4];
 
 impl Watch {
+    fn new(certificates: Certificates, renewal: Renewal) -> Watch {
+        let stamps = stamps(&certificates);
+        Watch {
+            certificates,
+            renewal,
+            tried: stamps,
+            seen: stamps,
+            waiting: None,
+            end: EndNotice::default(),
+        }
+    }
+
     fn run(mut self, woken: &Receiver<()>) {
         loop {
             let Some(identity) = self.renewal.identity() else {
                 return;
             };
-            let now = identity.clock().now();
-            if let Some(line) = self.end.due(now, identity.expires_in()) {
+            let clock = identity.clock();
+            if let Some(line) = self.end.due(clock.now(), identity.expires_in()) {
                 tracing::warn!("{}: {line}", identity.certificate_path().display());
             }
             drop(identity);
@@ -75,25 +82,30 @@ impl Watch {
                 Err(RecvTimeoutError::Timeout) => false,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            self.look(asked);
+            self.look(asked, clock);
         }
     }
 
-    fn look(&mut self, asked: bool) {
+    fn look(&mut self, asked: bool, clock: Clock) {
         let stamps = stamps(&self.certificates);
         // Certificate and key are two files: whoever replaces both is given the time to finish.
         let settled = stamps == self.seen;
         self.seen = stamps;
-        if asked || (settled && stamps != self.tried) {
+        let waiting = self.waiting.as_ref();
+        let became_valid = waiting.is_some_and(|identity| identity.expect_alive().is_ok());
+        if asked || (settled && (stamps != self.tried || became_valid)) {
             self.tried = stamps;
-            self.take_in();
+            self.take_in(clock);
         }
         self.renewal.close_revoked();
     }
 
-    fn take_in(&self) {
+    fn take_in(&mut self, clock: Clock) {
+        self.waiting = None;
         let renewed = match self.certificates.load() {
             Ok(identity) => {
+                let identity = identity.with_clock(clock);
+                self.waiting = identity.expect_alive().is_err().then(|| identity.clone());
                 let line = format!(
                     "the certificates were read again: {} is {}, {} left; revoked certificates: {}",
                     identity.certificate_path().display(),
@@ -166,10 +178,68 @@ impl EndNotice {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use synod_engine::ids::{ClusterId, MachineName, ReplicaId};
+    use synod_transport::{
+        AuthorityKey, CertificateSet, Holder, Life, Limits, MTU_MAX_DEFAULT, Resolver, Terms,
+        TransportConfig,
+    };
 
     use super::*;
 
     const DAY_S: u64 = 86_400;
+
+    fn only_replica(identity: Identity) -> TransportConfig {
+        TransportConfig {
+            cluster: ClusterId(7),
+            replica: ReplicaId(1),
+            founders: 1,
+            machine: MachineName::NONE,
+            listen: ([127, 0, 0, 1], 0).into(),
+            peers: Vec::new(),
+            resolver: Resolver::default(),
+            identity,
+            mtu_max: MTU_MAX_DEFAULT,
+            limits: Limits::default(),
+            terms: Terms::default(),
+            seed: 1,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_renewal_that_comes_early_is_taken_in_when_it_is_valid() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, now) = (directory.path(), Clock::default().now());
+        let (holder, later) = (Holder::Replica(ReplicaId(1)), now + 10 * DAY_S);
+        let set = CertificateSet::make(path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
+        set.issue(&holder, Life::days(now, 30)).unwrap();
+        let certificates = Certificates {
+            ca: path.join("ca.pem"),
+            cert: path.join("replica-1.pem"),
+            key: path.join("replica-1.key"),
+            revoked: None,
+        };
+        let config = only_replica(certificates.load().unwrap());
+        let old = config.identity.fingerprint();
+        let (network, _inbox) = synod_transport::start(config).unwrap();
+        let mut watch = Watch::new(certificates, network.renewal());
+        let time = Arc::new(AtomicU64::new(now));
+        let read = Arc::clone(&time);
+        let clock = Clock::new(move || read.load(Ordering::Relaxed));
+        let in_use = || network.renewal().identity().unwrap().fingerprint();
+
+        set.renew(&holder, Life::days(later, 30)).unwrap();
+        for _ in 0..4 {
+            watch.look(false, clock.clone());
+        }
+        assert_eq!(in_use(), old);
+        time.store(later, Ordering::Relaxed);
+        watch.look(false, clock);
+        assert_ne!(in_use(), old);
+        assert!(watch.waiting.is_none());
+    }
 
     #[test]
     fn the_end_is_told_ahead_and_once_a_day() {

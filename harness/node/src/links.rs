@@ -1,6 +1,5 @@
 //! The links of a replica to its peers and clients, by either driver of the transport.
 
-use synod_process::failure::usage;
 use synod_transport::{DirectNetwork, Inbox, Limits, QuicNetwork};
 
 use crate::choices::DriverChoice;
@@ -16,7 +15,7 @@ pub fn start_tasks(config: &ReplicaConfig) -> anyhow::Result<(QuicNetwork, Inbox
 /// Binds the port of a replica, whose event loop receives and sends.
 pub fn open_direct(config: &ReplicaConfig) -> anyhow::Result<DirectNetwork> {
     let transport = listener::transport_config(config, Limits::default())?;
-    let mut network = DirectNetwork::new(&transport).map_err(usage)?;
+    let mut network = DirectNetwork::new(&transport).map_err(listener::refused)?;
     if config.file.transport.driver.unwrap_or_default() == DriverChoice::Uring
         && let Err(error) = network.use_ring()
     {

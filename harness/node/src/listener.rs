@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 
 use synod_engine::client::REQUEST_BYTES_MAX;
 use synod_process::failure::usage;
-use synod_transport::{Inbox, Limits, QuicNetwork, Resolver, Terms, TransportConfig, mtu_of_paths};
+use synod_transport::{
+    IdentityError, Inbox, Limits, QuicNetwork, Resolver, Terms, TransportConfig, TransportError,
+    mtu_of_paths,
+};
 
 use crate::certificate_watch;
 use crate::replica_config::ReplicaConfig;
@@ -16,15 +19,24 @@ const FRAME_HEAD_BYTES: usize = 1_024;
 /// Fails if the transport would refuse to start, without binding anything.
 pub fn check(config: &ReplicaConfig) -> anyhow::Result<()> {
     let transport = transport_config(config, Limits::default())?;
-    synod_transport::check(&transport).map_err(usage)
+    synod_transport::check(&transport).map_err(refused)
 }
 
 /// Binds the port of a replica and starts its links and the gateway to its clients.
 pub fn listen(config: &ReplicaConfig, limits: Limits) -> anyhow::Result<(QuicNetwork, Inbox)> {
     let transport = transport_config(config, limits)?;
-    let (network, inbox) = synod_transport::start(transport).map_err(usage)?;
+    let (network, inbox) = synod_transport::start(transport).map_err(refused)?;
     certificate_watch::start(config.file.certificates.clone(), network.renewal())?;
     Ok((network, inbox))
+}
+
+/// Why the transport does not start. A clock that is behind after a boot is usually set a little later, so a certificate
+/// that is not yet valid must not keep a supervisor from trying again.
+pub(crate) fn refused(error: TransportError) -> anyhow::Error {
+    match error {
+        TransportError::Identity(IdentityError::NotYet { .. }) => error.into(),
+        _ => usage(error),
+    }
 }
 
 /// The transport's queues and tables by name, in bytes.
@@ -92,5 +104,27 @@ fn peers_or_self(config: &ReplicaConfig) -> Vec<SocketAddr> {
     match peers.is_empty() {
         true => vec![config.file.listen],
         false => peers,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_process::failure::{EXIT_USAGE, exit_code};
+
+    use super::*;
+
+    #[test]
+    fn a_certificate_that_is_not_yet_valid_allows_a_restart() {
+        let code = |error: IdentityError| exit_code(&refused(error.into()));
+        let early = IdentityError::NotYet {
+            certificate: "replica-1.pem".into(),
+            in_s: 60,
+        };
+        assert_eq!(code(early), 1);
+        let expired = IdentityError::Expired {
+            certificate: "replica-1.pem".into(),
+            since_s: 60,
+        };
+        assert_eq!(code(expired), EXIT_USAGE);
     }
 }
