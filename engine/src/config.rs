@@ -117,6 +117,8 @@ pub struct Limits {
     pub window_bytes_max: usize,
     /// Bytes of values sent to one peer but not yet acknowledged.
     pub peer_bytes_max: usize,
+    /// A candidate with fewer bytes of open values does without [references](crate::paxos::references).
+    pub reference_bytes_min: usize,
     /// Bytes of records waiting for this replica's disk before it accepts no more values. A peer at half of its limit
     /// gets no more values until it has caught up.
     pub unsynced_bytes_max: usize,
@@ -318,6 +320,7 @@ impl Default for Limits {
             window_slots_max: 256,
             window_bytes_max: 4 * MIB,
             peer_bytes_max: 4 * MIB,
+            reference_bytes_min: KIB,
             unsynced_bytes_max: UNSYNCED_BYTES_MAX,
             batch_bytes_max: MIB,
             request_bytes_max: 512 * KIB,

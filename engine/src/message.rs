@@ -72,6 +72,10 @@ pub enum Message {
     Held(Held),
     /// An acceptor has dropped values, and can take them now.
     Missing(Missing),
+    /// A candidate says which values it has.
+    Holdings(Holdings),
+    /// The leader proposes a value that the acceptor has.
+    AcceptByReference(AcceptByReference),
 }
 
 /// Phase 1a, once per leader, over every slot above `commit_index`.
@@ -98,10 +102,47 @@ pub struct Promise {
     /// The acceptor's WAL no longer contains slots below this one. They were chosen, so their absence does not mean
     /// that nothing was accepted.
     pub trim_floor: Slot,
-    /// Everything accepted above `commit_index`, in slot order.
+    /// The first values above `commit_index`, if the candidate has said that it does not need them.
+    pub omitted: Option<Prefix>,
+    /// Everything else accepted above `commit_index`, in slot order.
     pub accepted: Vec<AcceptedValue>,
     /// Which leader may still answer from a lease because of this acceptor.
     pub granted: Granted,
+}
+
+impl Promise {
+    /// Each slot with the ballot at which it was accepted, whether or not its value is omitted.
+    pub fn ballots(&self) -> impl Iterator<Item = (Slot, Ballot)> {
+        let listed = self.accepted.iter().map(|it| (it.slot, it.ballot));
+        self.omitted_ballots().chain(listed)
+    }
+
+    pub(crate) fn omitted_ballots(&self) -> impl Iterator<Item = (Slot, Ballot)> {
+        self.omitted.iter().flat_map(|prefix| {
+            let slots = self.commit_index.next().0..=prefix.through.0;
+            slots.map(|slot| (Slot(slot), prefix.ballot))
+        })
+    }
+}
+
+/// The first open values of the sender, without their bytes; see [`crate::paxos::references`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Prefix {
+    /// The ballot at which all of them were accepted.
+    pub ballot: Ballot,
+    /// Every slot up to this one was accepted at that ballot, or is chosen and held.
+    pub through: Slot,
+    /// The leader of that ballot has said that every slot up to this one is chosen.
+    pub commit_index: Slot,
+}
+
+/// Precedes a Prepare, so that promises can omit values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Holdings {
+    /// The ballot of the Prepare.
+    pub ballot: Ballot,
+    /// What the candidate has accepted.
+    pub prefix: Prefix,
 }
 
 /// What an acceptor has done for the leases of leaders; see [`crate::paxos::lease`].
@@ -142,6 +183,19 @@ pub struct Accept {
     pub commit_index: Slot,
     /// The proposed value.
     pub value: Value,
+}
+
+/// An [`Accept`] whose value the acceptor has reported in its promise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AcceptByReference {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The slot of the value.
+    pub slot: Slot,
+    /// Every slot up to this one is chosen.
+    pub commit_index: Slot,
+    /// The value is the one that this earlier ballot has proposed in the slot.
+    pub accepted_at: Ballot,
 }
 
 /// Phase 2b: a cumulative acknowledgement. Every slot up to `through` is durable here, either accepted at `ballot` or

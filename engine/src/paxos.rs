@@ -24,6 +24,7 @@ pub mod optional_downloads;
 pub mod persist;
 pub mod preference;
 pub mod read_index;
+pub mod references;
 pub mod repair;
 pub mod retention;
 pub mod round_trips;

@@ -12,6 +12,7 @@ mod lease;
 mod newcomer;
 mod read_index;
 mod readmission;
+mod references;
 mod repair;
 mod replay;
 mod retransmission;
@@ -25,7 +26,7 @@ use std::collections::VecDeque;
 use crate::batch::Batcher;
 use crate::config::Config;
 use crate::ids::{Ballot, Incarnation, Lsn, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
-use crate::message::Message;
+use crate::message::{Holdings, Message};
 use crate::output::{LeaderEnd, Leadership, Output};
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::cache::PeerCommitIndexes;
@@ -72,6 +73,8 @@ pub struct Replica {
     newcomer: Option<Newcomer>,
     role: Role,
     acceptor: Acceptor,
+    /// What the last candidate has said that it holds.
+    holdings: Option<Holdings>,
     slots: Slots,
     peer_commit_indexes: PeerCommitIndexes,
     learner: Learner,
@@ -364,6 +367,8 @@ impl Replica {
             Message::AskHeld(ballot) => self.on_ask_held(from, ballot, out),
             Message::Held(held) => self.on_held(from, held),
             Message::Missing(missing) => self.on_missing(now, from, missing),
+            Message::Holdings(holdings) => self.on_holdings(now, holdings, out),
+            Message::AcceptByReference(it) => self.on_accept_by_reference(now, from, it, out),
         }
     }
 
@@ -394,7 +399,8 @@ impl Replica {
             if let Message::Promise(promise) = &mut message {
                 let hold_ns = self.slots.members().lease_hold_ns();
                 promise.granted = self.leases.granted(now, hold_ns);
-                self.acceptor.note_promise_sent(now, &self.slots);
+                self.omit_values(promise);
+                self.acceptor.note_promise_sent(now, promise);
             }
             self.send(to, message, out);
         }

@@ -23,6 +23,7 @@ const HANDOVER: Scope = Scope {
     rejects: false,
     fetches: false,
     evicts: false,
+    references: false,
     bug: None,
     agreement_only: false,
 };
@@ -80,6 +81,16 @@ fn followers_fetch_what_they_miss_from_the_wal() {
         ..HANDOVER
     };
     explore(&scope, 600_000);
+}
+
+#[test]
+fn values_are_recovered_by_reference() {
+    let scope = Scope {
+        name: "handover, references",
+        references: true,
+        ..HANDOVER
+    };
+    explore(&scope, 100_000);
 }
 
 #[test]

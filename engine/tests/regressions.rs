@@ -238,6 +238,7 @@ fn a_leader_that_never_gets_established_gives_up() {
                 incarnation: Incarnation::FOUNDING,
                 commit_index: Slot(0),
                 trim_floor: Slot(1),
+                omitted: None,
                 accepted: Vec::new(),
                 granted: synod_engine::message::Granted::default(),
             };

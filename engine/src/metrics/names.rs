@@ -107,6 +107,12 @@ crate::define_metrics! {
     ACCEPTS_RESENT: Counter, Messages;
     /// Times that this acceptor asked its leader for values that it had dropped or never received.
     GAPS_REPORTED: Counter, Times;
+    /// Values that this acceptor left out of its promises because the candidate did not need them.
+    VALUES_OMITTED: Counter, Slots;
+    /// Accept messages that this leader sent without their values, because the acceptor had those from an earlier leader.
+    ACCEPTS_BY_REFERENCE: Counter, Messages;
+    /// Messages that were dropped because they named a value that this replica does not have.
+    REFERENCES_UNKNOWN: Counter, Messages;
     /// Times that a batch waited as long as it may for the rest of a burst of requests.
     GATHER_TIMEOUTS: Counter, Times;
     /// Times that withheld values were sent on their own, because one was overdue or no other one followed.

@@ -28,7 +28,7 @@ pub struct Acceptor {
     trim_floor: Slot,
     /// Replies waiting for the disk, in the order of their records.
     held: VecDeque<HeldReply>,
-    /// Until when the last promise may be on its way. It carries all open values, and a copy would delay whatever follows.
+    /// Until when the last promise may be on its way. It may carry all open values, and a copy would delay whatever follows.
     promise_arrives_by: Time,
     pub counters: Counters,
 }
@@ -302,6 +302,7 @@ impl Acceptor {
             incarnation: self.incarnation,
             commit_index: slots.commit_index(),
             trim_floor: self.trim_floor,
+            omitted: None,
             accepted: slots.open(),
             // Whoever sends it knows the time.
             granted: Granted::default(),
@@ -345,8 +346,9 @@ impl Acceptor {
     }
 
     /// A promise leaves. A short one may be repeated at any time.
-    pub fn note_promise_sent(&mut self, now: Time, slots: &Slots) {
-        let long = Some(slots.open_bytes()).filter(|bytes| *bytes >= LONG_PROMISE_BYTES);
+    pub fn note_promise_sent(&mut self, now: Time, promise: &Promise) {
+        let bytes = promise.accepted.iter().map(|it| it.value.len()).sum();
+        let long = Some(bytes).filter(|bytes| *bytes >= LONG_PROMISE_BYTES);
         self.promise_arrives_by = now.plus(long.map_or(0, slow_transfer_ns));
     }
 

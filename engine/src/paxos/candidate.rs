@@ -8,6 +8,7 @@ use crate::entry::Readmission;
 use crate::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot, Time};
 use crate::members::Members;
 use crate::message::{Confirmation, PROMISE_SLOTS_MAX, Promise, Value};
+use crate::paxos::references::References;
 use crate::quorum::Quorums;
 
 /// A proposer in Phase 1, which runs once for all slots above the commit index.
@@ -26,6 +27,7 @@ pub struct Candidate {
     promises: Vec<Promiser>,
     /// For each slot, the value accepted at the highest ballot.
     accepted: BTreeMap<Slot, (Ballot, Value)>,
+    pub references: References,
 }
 
 /// Who has promised, with its incarnation and the slot up to which it holds all chosen values.
@@ -65,6 +67,7 @@ impl Candidate {
             successor_of: Confirmation::default(),
             promises: Vec::new(),
             accepted: BTreeMap::new(),
+            references: References::default(),
         }
     }
 
@@ -152,6 +155,15 @@ impl Candidate {
             .map(|it| it.incarnation)
     }
 
+    /// Whether none of the values that a promise omits could be the one to propose, unless this candidate has it. Only then may
+    /// the promise be added.
+    pub fn can_do_without_omitted(&self, promise: &Promise, commit_index: Slot) -> bool {
+        promise.omitted_ballots().all(|(slot, ballot)| {
+            let best = self.accepted.get(&slot);
+            slot <= commit_index || best.is_some_and(|(highest, _)| *highest >= ballot)
+        })
+    }
+
     /// Adds a promise for this ballot. A repeated one has no effect, since each replica counts once.
     pub fn on_promise(&mut self, now: Time, from: ReplicaId, promise: Promise) {
         assert_eq!(promise.ballot, self.ballot, "a promise for another ballot");
@@ -168,6 +180,7 @@ impl Candidate {
             confirmed: promise.granted.confirmed,
             confirmed_at: Time(now.0.saturating_sub(promise.granted.ago_ns)),
         });
+        self.references.on_promise(from, &promise);
         for accepted in promise.accepted {
             let best = self
                 .accepted
@@ -268,6 +281,7 @@ mod tests {
                     incarnation: Incarnation::FOUNDING,
                     commit_index: Slot::ZERO,
                     trim_floor: Slot(1),
+                    omitted: None,
                     accepted: accepted
                         .iter()
                         .map(|(slot, round, replica)| AcceptedValue {
@@ -300,6 +314,7 @@ mod tests {
             incarnation: Incarnation(incarnation),
             commit_index: Slot::ZERO,
             trim_floor: Slot(1),
+            omitted: None,
             accepted: accepted
                 .map(|value| AcceptedValue {
                     slot: Slot(1),

@@ -18,6 +18,7 @@ use crate::paxos::gathering::Gathering;
 use crate::paxos::handover::{Handover, YIELD_AFTER_NS};
 use crate::paxos::held::HeldByAll;
 use crate::paxos::linger::Linger;
+use crate::paxos::references::References;
 use crate::paxos::round_trips::RoundTrips;
 use crate::paxos::slot_rate::SlotRate;
 use crate::paxos::thrift::{ReleaseTime, Thrift};
@@ -43,6 +44,7 @@ pub struct Leader {
     barrier: Slot,
     /// What this leader recovered and has not proposed yet, because it waits for a change of voters.
     pub recovered: VecDeque<Value>,
+    pub references: References,
     /// The slot of a change of voters that is proposed and not chosen yet. Nothing is proposed above it.
     change: Option<Slot>,
     tally: Tally,
@@ -85,6 +87,7 @@ impl Leader {
             next,
             barrier,
             recovered: VecDeque::new(),
+            references: References::default(),
             change: None,
             tally: Tally::default(),
             in_flight: VecDeque::new(),
@@ -248,11 +251,14 @@ impl Leader {
         self.flow.note_full(now);
     }
 
-    /// Records a proposal and returns the peers that get it now. The others get it later: they have fallen behind, or are
-    /// not needed for a quorum.
+    /// Records a proposal and returns the peers that get it now. The others get it later: they have fallen behind, are
+    /// not needed for a quorum, or may need only a reference.
     pub fn propose(&mut self, now: Time, bytes: usize, config: &Config) -> (Slot, ReplicaSet) {
         let slot = self.next;
         self.next = slot.next();
+        let has_holder = slot <= self.barrier && self.references.has_holder(slot);
+        // What does not travel says nothing about the rate of the path.
+        let bytes = if has_holder { 0 } else { bytes };
         self.in_flight.push_back(InFlight {
             slot,
             bytes,
@@ -265,7 +271,7 @@ impl Leader {
         }
         let mut to = ReplicaSet::EMPTY;
         for peer in &mut self.peers {
-            if peer.is_withheld(self.thrift.as_ref()) {
+            if has_holder || peer.is_withheld(self.thrift.as_ref()) {
                 continue;
             }
             if peer.is_full(config) {

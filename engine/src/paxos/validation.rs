@@ -11,9 +11,10 @@
 use crate::config::Config;
 use crate::ids::{Ballot, REPLICAS_MAX, ReplicaId, Slot};
 use crate::message::{
-    Accept, Accepted, CHOSEN_SLOTS_MAX, Chosen, Confirmation, Confirmed, Fetch, FetchSnapshot,
-    Heartbeat, HeartbeatRole, Held, Known, Message, PROMISE_SLOTS_MAX, Prepare, Promise, ReadIndex,
-    Reject, SNAPSHOT_PART_BYTES_MAX, SnapshotPart, TakeOver, Value,
+    Accept, AcceptByReference, Accepted, CHOSEN_SLOTS_MAX, Chosen, Confirmation, Confirmed, Fetch,
+    FetchSnapshot, Heartbeat, HeartbeatRole, Held, Holdings, Known, Message, PROMISE_SLOTS_MAX,
+    Prefix, Prepare, Promise, ReadIndex, Reject, SNAPSHOT_PART_BYTES_MAX, SnapshotPart, TakeOver,
+    Value,
 };
 use crate::metrics::{self, Metric, Report};
 
@@ -91,19 +92,10 @@ impl Validator {
                 real_slot(missing.from)
             }
             Message::Heartbeat(heartbeat) => self.heartbeat(from, heartbeat),
-            Message::Prepare(prepare) => {
-                let Prepare {
-                    ballot,
-                    commit_index,
-                    successor_of,
-                } = prepare;
-                self.ballot_of(from, *ballot)?;
-                if *successor_of != Ballot::ZERO {
-                    self.ballot(*successor_of)?;
-                }
-                slot(*commit_index)
-            }
+            Message::Prepare(prepare) => self.prepare(from, prepare),
             Message::Promise(promise) => self.promise(promise),
+            Message::Holdings(holdings) => self.holdings(from, *holdings),
+            Message::AcceptByReference(reference) => self.reference(from, *reference),
             Message::Known(Known { commit_index, .. }) => slot(*commit_index),
             Message::Reject(Reject { promised }) => self.ballot(*promised),
             Message::Fetch(Fetch { from, .. }) => slot(*from),
@@ -145,6 +137,42 @@ impl Validator {
         self.value(&accept.value)
     }
 
+    fn reference(&self, from: ReplicaId, reference: AcceptByReference) -> Result<(), Violation> {
+        self.ballot_of(from, reference.ballot)?;
+        real_slot(reference.slot)?;
+        slot(reference.commit_index)?;
+        self.ballot(reference.accepted_at)
+    }
+
+    fn prepare(&self, from: ReplicaId, prepare: &Prepare) -> Result<(), Violation> {
+        let Prepare {
+            ballot,
+            commit_index,
+            successor_of,
+        } = prepare;
+        self.ballot_of(from, *ballot)?;
+        if *successor_of != Ballot::ZERO {
+            self.ballot(*successor_of)?;
+        }
+        slot(*commit_index)
+    }
+
+    fn holdings(&self, from: ReplicaId, holdings: Holdings) -> Result<(), Violation> {
+        self.ballot_of(from, holdings.ballot)?;
+        self.prefix(holdings.prefix, holdings.ballot)
+    }
+
+    fn prefix(&self, prefix: Prefix, promised: Ballot) -> Result<(), Violation> {
+        self.ballot(prefix.ballot)?;
+        if prefix.ballot > promised {
+            return Err(Violation::Ballot);
+        }
+        if prefix.commit_index > prefix.through {
+            return Err(Violation::Slot);
+        }
+        slot(prefix.through)
+    }
+
     fn heartbeat(&self, from: ReplicaId, heartbeat: &Heartbeat) -> Result<(), Violation> {
         match heartbeat.role {
             HeartbeatRole::Leader | HeartbeatRole::Candidate | HeartbeatRole::Elected => {
@@ -177,6 +205,13 @@ impl Validator {
         }
         let last = promise.commit_index.0 + PROMISE_SLOTS_MAX;
         let mut before = promise.commit_index;
+        if let Some(omitted) = promise.omitted {
+            self.prefix(omitted, promise.ballot)?;
+            if omitted.through < before || omitted.through.0 > last {
+                return Err(Violation::Count);
+            }
+            before = omitted.through;
+        }
         for accepted in &promise.accepted {
             if accepted.slot <= before || accepted.slot.0 > last {
                 return Err(Violation::Count);

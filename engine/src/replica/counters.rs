@@ -29,6 +29,9 @@ pub(super) struct Counters {
     pub(super) no_ops: u64,
     pub(super) accepts_resent: u64,
     pub(super) gaps_reported: u64,
+    pub(super) values_omitted: u64,
+    pub(super) accepts_by_reference: u64,
+    pub(super) references_unknown: u64,
     pub(super) gather_timeouts: u64,
     pub(super) thrift_timeouts: u64,
     pub(super) throttles: u64,
@@ -76,18 +79,7 @@ impl Replica {
         self.report_place(report);
         report(metrics::REQUESTS_DEFERRED, own.requests_deferred);
         report(metrics::WINDOW_SLOTS, self.in_flight_slots());
-        report(metrics::ELECTIONS, own.elections);
-        report(metrics::LEADERSHIPS, own.leaderships);
-        report(metrics::STEP_DOWNS, own.step_downs);
-        report(metrics::DISK_STALLS, own.disk_stalls);
-        report(metrics::PROGRESS_STALLS, own.progress_stalls);
-        report(metrics::DISK_HANDOVERS, own.disk_handovers);
-        report(metrics::LINK_HANDOVERS, own.link_handovers);
-        report(metrics::TRANSFERS, own.handovers);
-        report(metrics::TRANSFERS_FAILED, own.handovers_failed);
-        report(metrics::TAKE_OVERS, own.take_overs);
-        report(metrics::OWN_STALLS, own.own_stalls);
-        report(metrics::PEERS_GONE, own.peers_gone);
+        self.report_leader_changes(report);
         report(metrics::PROPOSALS, own.proposals);
         report(metrics::NO_OPS, own.no_ops);
         report(metrics::ACCEPTS_RESENT, own.accepts_resent);
@@ -134,6 +126,25 @@ impl Replica {
         );
         self.violations.report_metrics(report);
         self.report_snapshots(report);
+    }
+
+    fn report_leader_changes(&self, report: &mut Report<'_>) {
+        let own = &self.counters;
+        report(metrics::ELECTIONS, own.elections);
+        report(metrics::LEADERSHIPS, own.leaderships);
+        report(metrics::STEP_DOWNS, own.step_downs);
+        report(metrics::DISK_STALLS, own.disk_stalls);
+        report(metrics::PROGRESS_STALLS, own.progress_stalls);
+        report(metrics::DISK_HANDOVERS, own.disk_handovers);
+        report(metrics::LINK_HANDOVERS, own.link_handovers);
+        report(metrics::TRANSFERS, own.handovers);
+        report(metrics::TRANSFERS_FAILED, own.handovers_failed);
+        report(metrics::TAKE_OVERS, own.take_overs);
+        report(metrics::OWN_STALLS, own.own_stalls);
+        report(metrics::PEERS_GONE, own.peers_gone);
+        report(metrics::VALUES_OMITTED, own.values_omitted);
+        report(metrics::ACCEPTS_BY_REFERENCE, own.accepts_by_reference);
+        report(metrics::REFERENCES_UNKNOWN, own.references_unknown);
     }
 
     /// Who leads, and how far this replica is.

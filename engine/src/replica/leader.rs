@@ -2,7 +2,9 @@
 
 use crate::entry::VoterChange;
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
-use crate::message::{Accept, Accepted, Confirmation, Message, Prepare, Promise, Reject, Value};
+use crate::message::{
+    Accept, AcceptByReference, Accepted, Confirmation, Message, Prepare, Promise, Reject, Value,
+};
 use crate::output::{LeaderEnd, Output};
 use crate::paxos::candidate::{Candidate, Phase1};
 use crate::paxos::election::Candidacy;
@@ -71,6 +73,9 @@ impl Replica {
     ) {
         match &mut self.role {
             Role::Candidate(candidate) if candidate.ballot == promise.ballot => {
+                if !candidate.can_do_without_omitted(&promise, self.slots.commit_index()) {
+                    return self.counters.references_unknown += 1;
+                }
                 if from == self.config.replica && !candidate.announced {
                     candidate.announced = true;
                     candidate.since = now;
@@ -82,12 +87,17 @@ impl Replica {
                 );
                 self.election
                     .observe_promise(from, promise.commit_index, promise.trim_floor);
+                let omitted = promise.omitted;
                 candidate.on_promise(now, from, promise);
+                if let Some(prefix) = omitted {
+                    self.learn_from_prefix(now, prefix, out);
+                }
                 self.ask_for_promises(now, out);
                 self.continue_phase1(now, out);
             }
             Role::Leader(leader) if leader.ballot == promise.ballot => {
-                // Too late for the quorum, but it shows where this peer's stream has to start.
+                // Too late for the quorum, but it shows what this peer holds, and where its stream has to start.
+                leader.references.on_late_promise(from, &promise);
                 let next = promise.commit_index.next();
                 if next >= self.slots.base() {
                     leader.stream_from(now, from, next);
@@ -127,6 +137,7 @@ impl Replica {
             .iter()
             .filter(|peer| !promised.contains(*peer))
             .collect();
+        self.send_holdings(prepare.ballot, missing, out);
         out.broadcast(missing, Message::Prepare(prepare));
     }
 
@@ -154,18 +165,22 @@ impl Replica {
     /// Once that no-op is chosen, this replica has everything that earlier leaders chose. Behind a change of voters there
     /// is no no-op: nothing above it can have been chosen, and a replica that it adds votes only when it is chosen itself.
     fn lead(&mut self, now: Time, mut values: Vec<Value>, out: &mut Output) {
-        let Role::Candidate(candidate) = std::mem::replace(&mut self.role, Role::Follower) else {
+        let Role::Candidate(mut candidate) = std::mem::replace(&mut self.role, Role::Follower)
+        else {
             unreachable!("only a candidate becomes leader");
         };
         self.counters.leaderships += 1;
         self.counters.take_overs += u64::from(candidate.successor_of.ballot != Ballot::ZERO);
         self.end_download(out);
         self.fetches.clear();
+        let commit_index = self.slots.commit_index();
+        let last = Slot(commit_index.0 + values.len() as u64);
+        candidate.references.restrict(commit_index, last);
         if values.last().and_then(VoterChange::decode).is_none() {
             values.push(Value::new());
         }
         self.wait_for_leases(now, &candidate, &values);
-        let next = self.slots.commit_index().next();
+        let next = commit_index.next();
         let barrier = Slot(next.0 + values.len() as u64 - 1);
         let mut leader = Leader::new(candidate.ballot, &self.config, now, next, barrier);
         for (replica, commit_index) in candidate.commit_indexes(self.slots.members()) {
@@ -176,6 +191,7 @@ impl Replica {
         leader.follow_round_trips(&self.election.round_trips);
         leader.slowdown.best_bytes_per_s = std::mem::take(&mut self.preference.best_bytes_per_s);
         leader.recovered = values.into();
+        leader.references = candidate.references;
         let ballot = leader.ballot;
         self.role = Role::Leader(leader);
         if self.awaits_leases() {
@@ -271,10 +287,23 @@ impl Replica {
                 .slots
                 .get(slot)
                 .expect("a streaming peer's next slot is in memory");
+            let (ballot, commit_index) = (leader.ballot, self.slots.commit_index());
+            if let Some(accepted_at) = leader.references.take(to, slot) {
+                let reference = AcceptByReference {
+                    ballot,
+                    slot,
+                    commit_index,
+                    accepted_at,
+                };
+                leader.sent(now, to, slot, 0);
+                self.counters.accepts_by_reference += 1;
+                out.send(to, Message::AcceptByReference(reference));
+                continue;
+            }
             let accept = Accept {
-                ballot: leader.ballot,
+                ballot,
                 slot,
-                commit_index: self.slots.commit_index(),
+                commit_index,
                 value: entry.value.clone(),
             };
             let is_repeated = leader.sent(now, to, slot, accept.value.len());

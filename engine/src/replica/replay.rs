@@ -237,6 +237,7 @@ impl Replay {
             fetches: Fetches::new(),
             persist,
             tenure: Tenure::default(),
+            holdings: None,
             preference: Preference::default(),
             read_questions: ReadQuestions::default(),
             leases: Leases::new(now),

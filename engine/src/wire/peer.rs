@@ -4,6 +4,7 @@
 //! field. The value of an Accept is at the end of its frame, so that one buffer serves every peer.
 
 mod lists;
+mod references;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -17,6 +18,7 @@ use crate::message::{
 use super::frame::{exhausted, take_u8, take_u32, take_u64};
 use super::{DecodeError, FRAME_PREFIX_BYTES, Frame, Lane};
 use lists::{put_chosen, put_promise, take_chosen, take_promise};
+use references::{put_holdings, put_reference, take_holdings, take_prefix, take_reference};
 
 /// Large enough for the longest head of fixed length, that of a heartbeat.
 const HEAD_BYTES: usize = 80;
@@ -41,16 +43,25 @@ const READ_INDEX: u8 = 17;
 const ASK_HELD: u8 = 18;
 const HELD: u8 = 19;
 const MISSING: u8 = 20;
+const HOLDINGS: u8 = 21;
+const PROMISE_BY_REFERENCE: u8 = 22;
+const ACCEPT_BY_REFERENCE: u8 = 23;
 /// The last of them. New ones come after it, and need a new version of the network format.
-pub const KIND_MAX: u8 = MISSING;
+pub const KIND_MAX: u8 = ACCEPT_BY_REFERENCE;
 
 /// The lane of a message. Values never use the control lane, so that heartbeats and acknowledgements never wait for
 /// data. A question about values follows them, so that it doesn't arrive before them.
 pub fn lane(message: &Message) -> Lane {
     match message {
-        Message::Accept(_) | Message::Promise(_) | Message::AskHeld(_) => Lane::Data,
+        // That of a former leader would otherwise wait behind the values that it has sent.
+        Message::Promise(promise) if promise.accepted.is_empty() => Lane::Control,
+        Message::Accept(_)
+        | Message::AcceptByReference(_)
+        | Message::Promise(_)
+        | Message::AskHeld(_) => Lane::Data,
         Message::Chosen(_) | Message::SnapshotPart(_) => Lane::Bulk,
         Message::Prepare(_)
+        | Message::Holdings(_)
         | Message::Reject(_)
         | Message::Accepted(_)
         | Message::Heartbeat(_)
@@ -112,6 +123,8 @@ fn put_message(head: &mut BytesMut, message: &Message) -> Bytes {
             put_ballot(head, *ballot);
         }
         Message::Missing(missing) => put_missing(head, *missing),
+        Message::Holdings(holdings) => put_holdings(head, *holdings),
+        Message::AcceptByReference(reference) => put_reference(head, *reference),
         Message::Heartbeat(heartbeat) => put_heartbeat(head, heartbeat),
         Message::Fetch(fetch) => {
             head.put_u8(FETCH);
@@ -124,15 +137,7 @@ fn put_message(head: &mut BytesMut, message: &Message) -> Bytes {
             head.put_u8(u8::from(known.took_part));
             head.put_u64_le(known.commit_index.0);
         }
-        Message::FetchSnapshot(fetch) => {
-            head.put_u8(FETCH_SNAPSHOT);
-            head.put_u8(u8::from(fetch.snapshot.is_some()));
-            if let Some(snapshot) = fetch.snapshot {
-                put_snapshot(head, snapshot);
-            }
-            head.put_u64_le(fetch.offset);
-            head.put_u32_le(fetch.bytes);
-        }
+        Message::FetchSnapshot(fetch) => put_fetch_snapshot(head, fetch),
         Message::SnapshotPart(part) => {
             head.put_u8(SNAPSHOT_PART);
             put_snapshot(head, part.snapshot);
@@ -154,7 +159,10 @@ pub fn decode(mut frame: Bytes) -> Result<Message, DecodeError> {
     let frame = &mut frame;
     let message = match take_u8(frame)? {
         PREPARE => Message::Prepare(take_prepare(frame)?),
-        PROMISE => Message::Promise(take_promise(frame)?),
+        PROMISE => Message::Promise(take_promise(None, frame)?),
+        PROMISE_BY_REFERENCE => Message::Promise(take_promise(Some(take_prefix(frame)?), frame)?),
+        HOLDINGS => Message::Holdings(take_holdings(frame)?),
+        ACCEPT_BY_REFERENCE => Message::AcceptByReference(take_reference(frame)?),
         REJECT => Message::Reject(Reject {
             promised: take_ballot(frame)?,
         }),
@@ -190,15 +198,7 @@ pub fn decode(mut frame: Bytes) -> Result<Message, DecodeError> {
             },
             commit_index: take_slot(frame)?,
         }),
-        FETCH_SNAPSHOT => Message::FetchSnapshot(FetchSnapshot {
-            snapshot: match take_u8(frame)? {
-                0 => None,
-                1 => Some(take_snapshot(frame)?),
-                _ => return Err(DecodeError::Range),
-            },
-            offset: take_u64(frame)?,
-            bytes: take_u32(frame)?,
-        }),
+        FETCH_SNAPSHOT => Message::FetchSnapshot(take_fetch_snapshot(frame)?),
         SNAPSHOT_PART => Message::SnapshotPart(SnapshotPart {
             snapshot: take_snapshot(frame)?,
             offset: take_u64(frame)?,
@@ -331,6 +331,28 @@ fn take_read_index(frame: &mut Bytes) -> Result<ReadIndex, DecodeError> {
         question: take_read_question(frame)?,
         ballot: take_ballot(frame)?,
         commit_index: take_slot(frame)?,
+    })
+}
+
+fn put_fetch_snapshot(head: &mut BytesMut, fetch: &FetchSnapshot) {
+    head.put_u8(FETCH_SNAPSHOT);
+    head.put_u8(u8::from(fetch.snapshot.is_some()));
+    if let Some(snapshot) = fetch.snapshot {
+        put_snapshot(head, snapshot);
+    }
+    head.put_u64_le(fetch.offset);
+    head.put_u32_le(fetch.bytes);
+}
+
+fn take_fetch_snapshot(frame: &mut Bytes) -> Result<FetchSnapshot, DecodeError> {
+    Ok(FetchSnapshot {
+        snapshot: match take_u8(frame)? {
+            0 => None,
+            1 => Some(take_snapshot(frame)?),
+            _ => return Err(DecodeError::Range),
+        },
+        offset: take_u64(frame)?,
+        bytes: take_u32(frame)?,
     })
 }
 

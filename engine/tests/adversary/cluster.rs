@@ -249,7 +249,10 @@ impl Cluster {
 /// Whether much depends on who gets this message, and when.
 fn is_decisive(message: &Message) -> bool {
     match message {
-        Message::Prepare(_) | Message::Promise(_) | Message::TakeOver(_) => true,
+        Message::Prepare(_)
+        | Message::Promise(_)
+        | Message::TakeOver(_)
+        | Message::AcceptByReference(_) => true,
         Message::Accept(accept) => accept.value.is_empty() || is_about_members(&accept.value),
         _ => false,
     }

@@ -58,9 +58,9 @@ impl Kind {
     pub fn of(message: &Message) -> Kind {
         match message {
             Message::Heartbeat(_) => Kind::Heartbeat,
-            Message::Prepare(_) => Kind::Prepare,
+            Message::Prepare(_) | Message::Holdings(_) => Kind::Prepare,
             Message::Promise(_) => Kind::Promise,
-            Message::Accept(_) => Kind::Accept,
+            Message::Accept(_) | Message::AcceptByReference(_) => Kind::Accept,
             Message::Confirm(_) => Kind::Confirm,
             Message::TakeOver(_) => Kind::TakeOver,
             Message::Accepted(_) | Message::Confirmed(_) | Message::Reject(_) => Kind::Answer,

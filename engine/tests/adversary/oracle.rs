@@ -280,9 +280,9 @@ impl Oracle {
     fn note_promise(&self, id: ReplicaId, disk: &mut Disk, promise: &Promise) {
         disk.promised = disk.promised.max(promise.ballot);
         for (slot, ballot) in self.owed(disk, promise.commit_index) {
-            let mut listed = promise.accepted.iter().filter(|it| it.slot == slot);
-            let is_told =
-                listed.any(|it| it.ballot >= ballot || Some(&it.value) == self.value(slot));
+            let mut listed = promise.ballots().filter(|(listed, _)| *listed == slot);
+            let is_chosen = |at| Some(&self.proposed[&slot][&at]) == self.value(slot);
+            let is_told = listed.any(|(_, at)| at >= ballot || is_chosen(at));
             assert!(is_told, "the promise of {id} hides {slot} of {ballot}");
         }
     }

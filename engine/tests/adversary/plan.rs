@@ -118,6 +118,7 @@ impl Plan {
         }
         let limits = &mut config.limits;
         limits.window_slots_max = 4;
+        limits.reference_bytes_min = dice.one_of(&[0, 0, usize::MAX]);
         limits.cache_bytes_max = dice.one_of(&[0, limits.cache_bytes_max]);
         limits.fetch_bytes_max = dice.one_of(&[100, limits.fetch_bytes_max]);
         if self.has_snapshots {

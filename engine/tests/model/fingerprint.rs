@@ -14,6 +14,7 @@
 //! - whether a gap was reported, since the report is lost and the network repeats every Accept anyway;
 //! - record numbers, but for their distance from what is durable;
 //! - the highest round seen, in a replica that never stands;
+//! - the ballots of recovered values, in a scope without references;
 //! - the order of durable records, where the production replay makes the same of them.
 //!
 //! [`Event::Stand`]: crate::model::node::Event::Stand
@@ -128,6 +129,7 @@ fn paused(text: &str) -> ReplicaSet {
 /// Which parts of the debug text stay.
 struct Cut {
     rounds: bool,
+    references: bool,
     learns: bool,
     heard: bool,
     /// Whether what a leader said is chosen is all known here.
@@ -151,6 +153,7 @@ impl Cut {
         let leader_told_nothing = ballot(leader) <= promised && number(told) <= chosen.0;
         Cut {
             rounds: node.stands() > 0,
+            references: scope.references,
             learns,
             // Whom to fetch from depends on what was heard.
             heard: learns && (role == Role::Candidate || text.contains("behind_since: Some")),
@@ -198,8 +201,9 @@ impl Cut {
                 "jump" | "drained_for" | "was_full_before" | "slot_rate" => true,
                 "silent_since" | "silence_ns" | "repeated_at" | "lag" | "slowdown" => true,
                 "round_seen" => !self.rounds,
+                "references" => !self.references,
                 "known" | "behind_since" => !self.learns,
-                "by_leader" => self.leader_told_nothing,
+                "by_leader" => self.leader_told_nothing && !self.references,
                 "accepting" | "received" | "acknowledged" => self.accepting_is_over,
                 _ => false,
             }

@@ -26,6 +26,8 @@ impl Given {
             }
             Message::Prepare(prepare) => self.used = self.used.max(prepare.ballot),
             Message::Accept(accept) => self.used = self.used.max(accept.ballot),
+            Message::AcceptByReference(accept) => self.used = self.used.max(accept.ballot),
+            Message::Holdings(holdings) => self.used = self.used.max(holdings.ballot),
             Message::Reject(_)
             | Message::Known(_)
             | Message::Heartbeat(_)

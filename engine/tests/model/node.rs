@@ -375,9 +375,9 @@ impl Node {
             format!("{id} sends a Promise of {ballot}, but on its disk is only {durable}")
         })?;
         for (slot, accepted, _) in self.votes() {
-            let told = promise.accepted.iter().find(|told| told.slot == slot);
+            let told = promise.ballots().find(|(told, _)| *told == slot);
             check(
-                slot <= promise.commit_index || told.is_some_and(|told| told.ballot >= accepted),
+                slot <= promise.commit_index || told.is_some_and(|(_, at)| at >= accepted),
                 Property::DurablePromise,
                 || {
                     format!(

@@ -33,6 +33,8 @@ pub struct Scope {
     pub fetches: bool,
     /// Whether chosen values leave memory as soon as they are durable, so that fetches are served from the WAL.
     pub evicts: bool,
+    /// Whether promises and Accepts name the values that both sides have.
+    pub references: bool,
     pub bug: Option<Bug>,
     /// Whether nothing but agreement is checked: to see that a bug breaks it in earnest, and not only a stricter rule.
     pub agreement_only: bool,
@@ -71,6 +73,9 @@ impl Scope {
         timers.heartbeat_ns = 0;
         timers.retransmit_ns = 0;
         timers.disk_stall_ns = u64::MAX;
+        if self.references {
+            config.limits.reference_bytes_min = 0;
+        }
         if self.evicts {
             config.limits.cache_bytes_max = 0;
         }

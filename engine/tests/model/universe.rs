@@ -272,6 +272,8 @@ impl Universe {
             Message::Reject(_) => self.scope.rejects.then_some(message),
             Message::Prepare(_)
             | Message::Promise(_)
+            | Message::Holdings(_)
+            | Message::AcceptByReference(_)
             | Message::Accept(_)
             | Message::Accepted(_)
             | Message::Fetch(_)
@@ -336,6 +338,8 @@ impl Universe {
             |ballot: Ballot| core.role != Role::Follower && ballot == core.node.replica.promised();
         let refused = |ballot: Ballot| !self.scope.rejects && ballot < node.bound_to();
         let known = |slot: Slot| !node.mortal() && slot <= commit_index;
+        let is_spent =
+            |ballot, slot, told| refused(ballot) || known(told) && node.has_accepted(ballot, slot);
         match message {
             Message::Promise(promise) => !proposes_at(promise.ballot),
             Message::Accepted(accepted) => {
@@ -343,10 +347,11 @@ impl Universe {
                     && !(proposes_at(accepted.ballot) && accepted.through > commit_index)
             }
             Message::Prepare(prepare) => refused(prepare.ballot),
-            Message::Accept(accept) => {
-                refused(accept.ballot)
-                    || known(accept.commit_index) && node.has_accepted(accept.ballot, accept.slot)
+            Message::Holdings(holdings) => refused(holdings.ballot),
+            Message::AcceptByReference(accept) => {
+                is_spent(accept.ballot, accept.slot, accept.commit_index)
             }
+            Message::Accept(accept) => is_spent(accept.ballot, accept.slot, accept.commit_index),
             Message::Heartbeat(heartbeat) => {
                 let old = heartbeat.ballot <= node.replica.promised();
                 refused(heartbeat.ballot) || old && known(heartbeat.commit_index)

@@ -63,6 +63,8 @@ pub fn of_message(message: &Message) -> String {
         | Message::ReadQuestion(_)
         | Message::ReadIndex(_)
         | Message::Missing(_)
+        | Message::Holdings(_)
+        | Message::AcceptByReference(_)
         | Message::AskHeld(_)
         | Message::Held(_) => format!("{message:?}"),
         Message::Reject(reject) => format!("Reject (promised {})", reject.promised),

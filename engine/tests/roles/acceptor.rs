@@ -250,6 +250,7 @@ fn a_promise_tells_everything_that_is_open_when_it_leaves() {
         incarnation: Incarnation(4),
         commit_index: Slot(2),
         trim_floor: Slot(2),
+        omitted: None,
         accepted: vec![AcceptedValue {
             slot: Slot(3),
             ballot: ballot(1, 1),

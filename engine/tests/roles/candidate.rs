@@ -16,6 +16,7 @@ fn promise(commit_index: u64, trim_floor: u64) -> Promise {
         incarnation: Incarnation::FOUNDING,
         commit_index: Slot(commit_index),
         trim_floor: Slot(trim_floor),
+        omitted: None,
         accepted: Vec::new(),
         granted: Granted::default(),
     }

@@ -40,6 +40,7 @@ mod queries;
 mod quorum;
 mod readmission;
 mod recovery;
+mod references;
 mod repair;
 mod retention;
 mod retransmission;

@@ -227,6 +227,7 @@ pub fn promise(
         incarnation: Incarnation::FOUNDING,
         commit_index: Slot(commit_index),
         trim_floor: Slot(1),
+        omitted: None,
         accepted: accepted
             .iter()
             .map(|(slot, ballot, text)| AcceptedValue {

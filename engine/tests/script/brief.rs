@@ -29,6 +29,8 @@ pub fn brief(message: &Message) -> String {
         | Message::ReadQuestion(_)
         | Message::ReadIndex(_)
         | Message::AskHeld(_)
+        | Message::Holdings(_)
+        | Message::AcceptByReference(_)
         | Message::Held(_) => format!("{message:?}"),
         Message::Reject(reject) => format!("Reject, promised {}", reject.promised),
         Message::Accept(accept) => format!(

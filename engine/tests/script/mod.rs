@@ -429,6 +429,7 @@ impl Script {
             incarnation: Incarnation::FOUNDING,
             commit_index: Slot::ZERO,
             trim_floor: Slot(1),
+            omitted: None,
             accepted: Vec::new(),
             granted: Granted::default(),
         };

@@ -84,6 +84,8 @@ milestones! {
     ReplyFenced "reply-fenced" (REPLIES_FENCED): "a vote became durable after a higher promise, and was not sent",
     RivalValues "rival-values": "a promise told of a value for which another ballot had another one",
     ValueRecovered "value-recovered": "a promise told of a value that was accepted and not known as chosen",
+    ValueOmitted "value-omitted" (VALUES_OMITTED): "a promise left out a value that the candidate did not need",
+    AcceptByReference "accept-by-reference" (ACCEPTS_BY_REFERENCE): "a leader proposed a value again without sending it",
     GapClosed "gap-closed" (NO_OPS): "a new leader proposed a no-op",
     PromiseBelowFloor "promise-below-floor" (PREPARE_BELOW_TRIM_FLOOR): "a candidate lacked slots that a voter had trimmed, and gave up",
 

@@ -54,16 +54,21 @@ pub fn message(message: &Message) -> String {
     match message {
         Message::Prepare(m) => format!("Prepare {} commit {}", m.ballot, m.commit_index),
         Message::Promise(m) => {
-            let accepted: Vec<String> = m
+            let omitted = m
+                .omitted
+                .map(|it| format!("..{}@{}", it.through, it.ballot));
+            let listed = m
                 .accepted
                 .iter()
-                .map(|a| format!("{}@{}={}", a.slot, a.ballot, value(&a.value)))
-                .collect();
+                .map(|a| format!("{}@{}={}", a.slot, a.ballot, value(&a.value)));
+            let accepted: Vec<String> = omitted.into_iter().chain(listed).collect();
             let (ballot, commit) = (m.ballot, m.commit_index);
             format!("Promise {ballot} commit {commit} [{}]", accepted.join(" "))
         }
         Message::TakeOver(m) => format!("TakeOver {} commit {}", m.ballot, m.commit_index),
         Message::Known(m) => format!("{m:?}"),
+        Message::Holdings(m) => format!("{m:?}"),
+        Message::AcceptByReference(m) => format!("{m:?}"),
         Message::Confirm(m) => format!("Confirm {} #{}", m.ballot, m.number),
         Message::Confirmed(m) => {
             let confirmation = m.confirmation;

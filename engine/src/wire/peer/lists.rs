@@ -4,12 +4,16 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::ids::{Ballot, Incarnation, Slot};
 use crate::message::{
-    AcceptedValue, CHOSEN_SLOTS_MAX, Chosen, Granted, PROMISE_SLOTS_MAX, Promise, Value,
+    AcceptedValue, CHOSEN_SLOTS_MAX, Chosen, Granted, PROMISE_SLOTS_MAX, Prefix, Promise, Value,
 };
 use crate::wire::DecodeError;
 use crate::wire::frame::{take_u32, take_u64};
 
-use super::{CHOSEN, HEAD_BYTES, PROMISE, put_ballot, take_ballot, take_confirmation, take_slot};
+use super::references::put_prefix;
+use super::{
+    CHOSEN, HEAD_BYTES, PROMISE, PROMISE_BY_REFERENCE, put_ballot, take_ballot, take_confirmation,
+    take_slot,
+};
 
 pub(super) fn put_chosen(head: &mut BytesMut, chosen: &Chosen) {
     head.put_u8(CHOSEN);
@@ -32,7 +36,13 @@ pub(super) fn take_chosen(frame: &mut Bytes) -> Result<Chosen, DecodeError> {
 }
 
 pub(super) fn put_promise(head: &mut BytesMut, promise: &Promise) {
-    head.put_u8(PROMISE);
+    match promise.omitted {
+        None => head.put_u8(PROMISE),
+        Some(prefix) => {
+            head.put_u8(PROMISE_BY_REFERENCE);
+            put_prefix(head, prefix);
+        }
+    }
     put_ballot(head, promise.ballot);
     head.put_u64_le(promise.incarnation.0);
     head.put_u64_le(promise.commit_index.0);
@@ -50,7 +60,10 @@ pub(super) fn put_promise(head: &mut BytesMut, promise: &Promise) {
     head.put_u64_le(promise.granted.ago_ns);
 }
 
-pub(super) fn take_promise(frame: &mut Bytes) -> Result<Promise, DecodeError> {
+pub(super) fn take_promise(
+    omitted: Option<Prefix>,
+    frame: &mut Bytes,
+) -> Result<Promise, DecodeError> {
     let ballot = take_ballot(frame)?;
     let incarnation = Incarnation(take_u64(frame)?);
     let commit_index = take_slot(frame)?;
@@ -69,6 +82,7 @@ pub(super) fn take_promise(frame: &mut Bytes) -> Result<Promise, DecodeError> {
         incarnation,
         commit_index,
         trim_floor,
+        omitted,
         accepted,
         granted: Granted {
             confirmed: take_confirmation(frame)?,

@@ -3,7 +3,9 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::message::{AcceptedValue, Chosen, Granted, Promise, Value};
+use crate::message::{
+    AcceptByReference, AcceptedValue, Chosen, Granted, Holdings, Prefix, Promise, Value,
+};
 
 fn ballot() -> impl Strategy<Value = Ballot> {
     (any::<u64>(), 0u8..16).prop_map(|(round, replica)| Ballot {
@@ -84,11 +86,41 @@ fn promise() -> impl Strategy<Value = Promise> {
                     incarnation: Incarnation(incarnation),
                     commit_index,
                     trim_floor,
+                    omitted: None,
                     accepted,
                     granted: Granted { confirmed, ago_ns },
                 }
             },
         )
+}
+
+fn of_references() -> impl Strategy<Value = Message> {
+    let prefix = || {
+        (ballot(), slot(), slot()).prop_map(|(ballot, through, commit_index)| Prefix {
+            ballot,
+            through,
+            commit_index,
+        })
+    };
+    let holdings = (ballot(), prefix())
+        .prop_map(|(ballot, prefix)| Message::Holdings(Holdings { ballot, prefix }));
+    let promise = (promise(), prefix()).prop_map(|(promise, prefix)| {
+        Message::Promise(Promise {
+            omitted: Some(prefix),
+            ..promise
+        })
+    });
+    let accept = (ballot(), slot(), slot(), ballot()).prop_map(
+        |(ballot, slot, commit_index, accepted_at)| {
+            Message::AcceptByReference(AcceptByReference {
+                ballot,
+                slot,
+                commit_index,
+                accepted_at,
+            })
+        },
+    );
+    prop_oneof![holdings, promise, accept]
 }
 
 fn of_candidates() -> impl Strategy<Value = Message> {
@@ -135,6 +167,7 @@ fn of_reads() -> impl Strategy<Value = Message> {
 fn message() -> impl Strategy<Value = Message> {
     prop_oneof![
         of_candidates(),
+        of_references(),
         promise().prop_map(Message::Promise),
         ballot().prop_map(|promised| Message::Reject(Reject { promised })),
         (ballot(), slot(), slot(), value()).prop_map(|(ballot, slot, commit_index, value)| {
@@ -244,7 +277,12 @@ fn trap_29_nothing_that_carries_values_shares_the_control_lane() {
         incarnation: Incarnation::FOUNDING,
         commit_index: Slot::ZERO,
         trim_floor: Slot(1),
-        accepted: Vec::new(),
+        omitted: None,
+        accepted: vec![AcceptedValue {
+            slot: Slot(1),
+            ballot: Ballot::ZERO,
+            value,
+        }],
         granted: Granted::default(),
     });
     for message in [accept, chosen, promise] {

@@ -2,6 +2,8 @@
 
 use bytes::BytesMut;
 
+use synod_engine::message::{AcceptByReference, Holdings, Prefix};
+
 use super::*;
 
 /// A number near what the replica has come to, or anywhere.
@@ -89,7 +91,7 @@ pub struct ArbitraryMessage {
 pub fn arbitrary_message() -> impl Strategy<Value = ArbitraryMessage> {
     (
         0u8..6,
-        0u8..20,
+        0u8..22,
         ballot_pick(),
         any::<bool>(),
         [number(), number(), number()],
@@ -134,6 +136,14 @@ impl ArbitraryMessage {
             life: u64::from(self.word),
             number: second.0,
         };
+        let prefix = Prefix {
+            ballot: self
+                .values
+                .first()
+                .map_or(promised, |(_, at, _)| self.pick(at, promised)),
+            through: third,
+            commit_index: second,
+        };
         match self.kind {
             0 => Message::Prepare(Prepare {
                 ballot,
@@ -145,6 +155,7 @@ impl ArbitraryMessage {
                 incarnation: Incarnation(u64::from(self.word)),
                 commit_index: first,
                 trim_floor: second,
+                omitted: self.word.is_multiple_of(2).then_some(prefix),
                 accepted: self.accepted(promised, commit_index),
                 granted: Granted {
                     confirmed: confirmation,
@@ -215,6 +226,13 @@ impl ArbitraryMessage {
             18 => Message::Missing(Missing {
                 ballot,
                 from: first,
+            }),
+            19 => Message::Holdings(Holdings { ballot, prefix }),
+            20 => Message::AcceptByReference(AcceptByReference {
+                ballot,
+                slot: first,
+                commit_index: second,
+                accepted_at: prefix.ballot,
             }),
             _ => Message::SnapshotPart(SnapshotPart {
                 snapshot,

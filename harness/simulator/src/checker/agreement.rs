@@ -233,6 +233,13 @@ impl Agreement {
     }
 
     /// Every slot up to this one was committed by some replica.
+    /// Whether this ballot has proposed the value that is chosen.
+    pub fn is_chosen_value(&self, slot: Slot, ballot: Ballot) -> bool {
+        let history = self.slots.get(slot.0 as usize - 1);
+        let mut votes = history.into_iter().flat_map(|history| &history.votes);
+        votes.any(|vote| vote.ballot == ballot && Some(vote.hash) == self.chosen(slot))
+    }
+
     pub fn committed_through(&self) -> Slot {
         self.committed
     }

@@ -461,11 +461,8 @@ fn left_out<'a>(
         above.map(|slot| (Slot(slot), *at))
     });
     slots.filter(|(slot, at)| {
-        let mut told = promise.accepted.iter();
-        let told = told.find(|accepted| accepted.slot == *slot);
-        !told.is_some_and(|told| {
-            told.ballot >= *at || agreement.chosen(*slot) == Some(Agreement::hash_of(&told.value))
-        })
+        let told = promise.ballots().find(|(told, _)| told == slot);
+        !told.is_some_and(|(_, ballot)| ballot >= *at || agreement.is_chosen_value(*slot, ballot))
     })
 }
 

@@ -30,10 +30,9 @@ impl<S: Seams> World<S> {
     }
 
     fn note_promise(&mut self, promise: &Promise) {
-        for accepted in &promise.accepted {
-            let ballot = accepted.ballot;
+        for (slot, ballot) in promise.ballots() {
             self.noted.note(Milestone::ValueRecovered);
-            if self.agreement.has_rivals(accepted.slot) {
+            if self.agreement.has_rivals(slot) {
                 self.noted.note(Milestone::RivalValues);
             }
             if ballot <= self.member(ballot.replica).former_promise {

@@ -54,6 +54,7 @@ fn promise(round: u64, listed: &[(u64, u64)]) -> Message {
         incarnation: Incarnation::FOUNDING,
         commit_index: Slot::ZERO,
         trim_floor: Slot(1),
+        omitted: None,
         accepted: listed
             .iter()
             .map(|(slot, round)| AcceptedValue {
