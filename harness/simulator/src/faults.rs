@@ -106,7 +106,7 @@ pub enum Fault {
     FalseReport,
     /// Two leaders propose different values for the same slots, and replicas of both sides elect the next one.
     RivalLeaders,
-    /// Links carry only so many bytes per second, and what is sent beyond that waits.
+    /// Links carry only so many bytes per second, and what is sent beyond that waits, or is dropped if too much does.
     NarrowLinks,
     /// A leader is told to hand over, perhaps to a replica that is slow or crashes.
     Transfer,
@@ -118,9 +118,11 @@ pub enum Fault {
     HiddenLeader,
     /// A client reads nothing for a while, and then everything that has waited for it.
     SlowClient,
+    /// The MTU of some paths falls, and larger datagrams vanish without a word.
+    BlackHole,
 }
 
-const FAULTS: usize = 56;
+const FAULTS: usize = 57;
 
 impl Fault {
     pub const ALL: [Fault; FAULTS] = [
@@ -180,6 +182,7 @@ impl Fault {
         Fault::ConnectStorm,
         Fault::HiddenLeader,
         Fault::SlowClient,
+        Fault::BlackHole,
     ];
 
     /// The names used on the command line.
@@ -241,6 +244,7 @@ impl Fault {
             Fault::ConnectStorm => "connect-storm",
             Fault::HiddenLeader => "hidden-leader",
             Fault::SlowClient => "slow-clients",
+            Fault::BlackHole => "black-hole",
         }
     }
 

@@ -1,5 +1,7 @@
 //! The links between replicas. Each has three ordered lanes that can delay, lose and repeat frames, stall, and fail.
 
+mod datagrams;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -11,6 +13,8 @@ use synod_engine::wire::Lane;
 use crate::faults::{Fault, Strikes};
 use crate::random::Random;
 
+pub use datagrams::Dropped;
+
 /// The number of frames of a lane that may be delivered again after a reconnect.
 const TAIL_FRAMES: usize = 4;
 
@@ -21,10 +25,8 @@ const DELAY_TAIL_FACTOR: u64 = 20;
 /// as an election timeout now and then, and a leader would rightly be replaced.
 const HEALED_JITTER_FACTOR: u64 = 4;
 
-/// Of a thousand datagrams, as many as this are lost at most: QUIC takes more for a path that is broken.
-const DATAGRAM_LOSS_MAX: u64 = 50;
-
-/// On a narrow link, so much waits in the network at most. The rest waits at the sender, where control frames overtake.
+/// On a narrow link, so much waits in the network at most. Further frames wait at the sender, where control frames overtake.
+/// Further datagrams are dropped.
 const QUEUE_NS: u64 = 100_000_000;
 
 /// A wait that is longer than this counts as [`Fault::NarrowLinks`].
@@ -76,6 +78,8 @@ struct Link {
     slowness: u64,
     /// What it carries instead of what the plan says.
     bytes_per_s: Option<u64>,
+    /// The largest datagram that it carries, if its path has shrunk.
+    mtu: Option<u16>,
     clogged_until: u64,
     /// When everything sent so far has been carried, on a narrow link.
     busy_until: u64,
@@ -124,6 +128,12 @@ impl Link {
         }
     }
 
+    /// How long so many bytes keep it busy, if it is narrow.
+    fn takes(&self, bytes: usize, bytes_per_s: Option<u64>) -> Option<u64> {
+        let bytes_per_s = self.bytes_per_s.or(bytes_per_s).filter(|_| !self.healed)?;
+        Some(bytes as u64 * 1_000_000_000 / bytes_per_s)
+    }
+
     /// How long a frame waits for others and takes itself. `None` if the sender has no room for it.
     fn wait(
         &mut self,
@@ -132,10 +142,9 @@ impl Link {
         bytes: usize,
         bytes_per_s: Option<u64>,
     ) -> Option<u64> {
-        let Some(bytes_per_s) = self.bytes_per_s.or(bytes_per_s).filter(|_| !self.healed) else {
+        let Some(takes) = self.takes(bytes, bytes_per_s) else {
             return Some(0);
         };
-        let takes = bytes as u64 * 1_000_000_000 / bytes_per_s;
         let waits = self.busy_until.saturating_sub(now);
         if lane != Lane::Control && waits > SENDER_NS_MAX {
             return None;
@@ -226,7 +235,7 @@ impl Links {
         link.clogged_until = link.clogged_until.max(until);
     }
 
-    /// Removes all faults from this direction.
+    /// Removes all faults from this direction, except for a lowered MTU.
     pub fn heal(&mut self, from: ReplicaId, to: ReplicaId) {
         let link = self.link(from, to);
         link.cuts = 0;
@@ -295,34 +304,5 @@ impl Links {
             }
         }
         link.newest = link.newest.max(state.last);
-    }
-
-    /// When a datagram arrives, if at all, and when a copy of it does. QUIC brings back their order.
-    pub fn carry(
-        &mut self,
-        now: u64,
-        (from, to): (ReplicaId, ReplicaId),
-        strikes: &mut Strikes,
-        mut arrive: impl FnMut(u64),
-    ) {
-        let plan = self.plan;
-        let index = (usize::from(from.0) - 1) * self.replicas + usize::from(to.0) - 1;
-        let (link, random) = (&mut self.links[index], &mut self.random);
-        if link.cuts > 0 {
-            return;
-        }
-        if !link.healed && random.permille(plan.loss.min(DATAGRAM_LOSS_MAX)) {
-            return strikes.note(Fault::Loss);
-        }
-        let copies = 1 + u64::from(!link.healed && random.permille(plan.repeat));
-        strikes.add(Fault::Duplication, copies - 1);
-        for _ in 0..copies {
-            let at = link.arrival(now, &plan, random, strikes);
-            if at < link.newest {
-                strikes.note(Fault::Reordering);
-            }
-            link.newest = link.newest.max(at);
-            arrive(at);
-        }
     }
 }

@@ -91,6 +91,8 @@ milestones! {
 
     // Links.
     LinkOfDatagrams "link-of-datagrams": "a replica started with the production driver of QUIC",
+    DatagramWithoutRoom "datagram-without-room": "a datagram was dropped at the full queue of a narrow link",
+    DatagramTooLarge "datagram-too-large": "a datagram was lost because its path had shrunk",
     StormServed "storm-served": "all clients that had come at once were connected",
 
     // Accepting.

@@ -121,7 +121,7 @@ pub(crate) fn host_at(address: SocketAddr) -> Host {
 }
 
 impl Transports {
-    /// `mtu` is the largest datagram that every path carries.
+    /// `mtu` is the largest datagram that a path carries, unless it has shrunk.
     pub fn new(replicas: u8, mtu: u16) -> Transports {
         Transports {
             origin: Instant::now(),

@@ -3,6 +3,7 @@
 mod scenario;
 
 mod cluster;
+mod datagrams;
 mod degraded_links;
 mod determinism;
 mod far_replicas;

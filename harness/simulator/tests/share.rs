@@ -38,6 +38,7 @@ const RARE: &[&str] = &[
     "forgotten-for-good",
     "former-life-heard",
     "storm-served",
+    "datagram-without-room",
     "throttled",
 ];
 

@@ -31,7 +31,9 @@ impl Plan {
     /// Handshakes cost time, so only some seeds have them. QUIC has one path for all lanes: none of them fails alone.
     pub(super) fn draw_datagrams(&mut self, seed: u64, allowed: FaultSet) {
         let random = &mut Random::new(seed, DATAGRAM_STREAM);
-        let is_asked_for = allowed != FaultSet::ALL && self.faults.contains(Fault::ConnectStorm);
+        let needs_them =
+            self.faults.contains(Fault::ConnectStorm) || self.faults.contains(Fault::BlackHole);
+        let is_asked_for = allowed != FaultSet::ALL && needs_them;
         if random.permille(DATAGRAM_SEEDS) || is_asked_for {
             self.datagram_bytes = Some(random.one_of(&[1_280, 1_452, 8_952]));
             self.faults = self
@@ -40,7 +42,10 @@ impl Plan {
                 .without(Fault::NewestLost);
         }
         if self.datagram_bytes.is_none() {
-            self.faults = self.faults.without(Fault::ConnectStorm);
+            self.faults = self
+                .faults
+                .without(Fault::ConnectStorm)
+                .without(Fault::BlackHole);
         }
         if self.faults.contains(Fault::ConnectStorm) {
             let handshake_ns = self.timers.election_timeout_ns / HANDSHAKES_IN_TIMEOUT;
@@ -51,5 +56,22 @@ impl Plan {
                 handshake_ns,
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::swarm::Bounds;
+
+    #[test]
+    fn seeds_with_datagrams_have_narrow_links_and_only_they_have_black_holes() {
+        let plans = (1..=1_000).map(|seed| Plan::draw(seed, &Bounds::default()));
+        let (with, without): (Vec<_>, Vec<_>) =
+            plans.partition(|plan| plan.datagram_bytes.is_some());
+        let has_black_holes = |plan: &Plan| plan.faults.contains(Fault::BlackHole);
+        assert!(with.iter().any(|plan| plan.links.bytes_per_s.is_some()));
+        assert!(with.iter().any(has_black_holes));
+        assert!(!without.iter().any(has_black_holes));
     }
 }

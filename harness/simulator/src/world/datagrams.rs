@@ -5,6 +5,7 @@ use bytes::Bytes;
 use synod_engine::ids::ReplicaId;
 use synod_engine::seams::Arrival;
 
+use crate::links::Dropped;
 use crate::milestones::Milestone;
 use crate::seams::Seams;
 use crate::transports::Host;
@@ -94,15 +95,19 @@ impl<S: Seams> World<S> {
             let at = self.now + self.plan.client_delay_ns;
             return self.schedule(at, Event::Datagram { from, to, bytes });
         };
-        let mut arrivals = [None; 2];
-        let mut copies = arrivals.iter_mut();
-        self.links
-            .carry(self.now, (sender, receiver), &mut self.strikes, |at| {
-                *copies.next().expect("a datagram comes twice at most") = Some(at);
-            });
-        for at in arrivals.into_iter().flatten() {
-            let bytes = bytes.clone();
-            self.schedule(at, Event::Datagram { from, to, bytes });
+        let (path, length) = ((sender, receiver), bytes.len());
+        // A probe for more than the path ever carried would have been lost anyway.
+        let fitted = length <= self.plan.datagram_bytes.map_or(0, usize::from);
+        match self.links.carry(self.now, path, length, &mut self.strikes) {
+            Ok((first, copy)) => {
+                for at in [first].into_iter().chain(copy) {
+                    let bytes = bytes.clone();
+                    self.schedule(at, Event::Datagram { from, to, bytes });
+                }
+            }
+            Err(Dropped::QueueFull) => self.noted.note(Milestone::DatagramWithoutRoom),
+            Err(Dropped::TooLarge) if fitted => self.noted.note(Milestone::DatagramTooLarge),
+            Err(Dropped::TooLarge | Dropped::Cut | Dropped::ByChance) => {}
         }
     }
 

@@ -80,6 +80,8 @@ pub enum Event {
 pub enum Mending {
     Links(Vec<(ReplicaId, ReplicaId)>),
     Slow(ReplicaId, ReplicaId),
+    /// Paths carry large datagrams again.
+    Mtu(Vec<(ReplicaId, ReplicaId)>),
     /// Data lanes.
     Data(Vec<(ReplicaId, ReplicaId)>),
     /// A disk is fast again.

@@ -57,6 +57,7 @@ impl<S: Seams> World<S> {
                 }
             }
         }
+        self.settle_black_holes();
         self.dismiss_strangers();
         self.dismiss_callers();
         for index in 0..self.clients.len() {

@@ -1,5 +1,6 @@
 //! A whole cluster with its clients in simulated time: one queue of events, everything else follows.
 
+mod black_holes;
 mod clients;
 mod datagrams;
 mod disks;

@@ -77,6 +77,7 @@ fn is_scheduled(fault: Fault) -> bool {
         | Fault::VoterChange
         | Fault::ConnectStorm
         | Fault::HiddenLeader
+        | Fault::BlackHole
         | Fault::SlowClient => true,
     }
 }
@@ -139,6 +140,7 @@ impl<S: Seams> World<S> {
             Fault::VoterChange => self.change_voters(replica),
             Fault::ConnectStorm => self.storm(replica),
             Fault::HiddenLeader => self.hide(),
+            Fault::BlackHole => self.open_black_hole(replica),
             Fault::ClientDisconnect
             | Fault::AbandonedSession
             | Fault::SharedSession
@@ -294,6 +296,7 @@ impl<S: Seams> World<S> {
                 }
             }
             Mending::Slow(from, to) => self.links.slow(from, to, 0),
+            Mending::Mtu(paths) => self.restore_mtus(&paths),
             Mending::Data(cut) => {
                 for (from, to) in cut {
                     self.links.mend_data(from, to);
