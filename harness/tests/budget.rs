@@ -1,5 +1,5 @@
 //! The memory budget that a replica prints holds for the whole process: clients by the hundred ask for long values, and
-//! read none of them.
+//! read none of them; or a thousand are at work together.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,6 +8,7 @@ use crate::common::{Files, Replica, block_on, directory, one_at_a_time, wait_unt
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::ids::{ClusterId, CommandNumber, ReplicaId, SessionId};
 use synod_engine::machine::kv::KvCommand;
+use synod_engine::sessions::SESSIONS_MAX;
 use synod_engine::wire::client::{ClientMessage, Request, ServerMessage};
 use synod_node::{ClientFile, metrics};
 use synod_transport::{Client, Identity, RawClient};
@@ -28,6 +29,12 @@ const MADE_BYTES: u64 = 3 << 30;
 /// Who is not let in by then tries again.
 const PATIENCE: Duration = Duration::from_secs(2);
 const HANG: Duration = Duration::from_secs(300);
+/// Clients that behave, each with a connection of its own.
+const CROWD: usize = 1_000;
+/// So many of them connect at once, which is fewer than there are places for handshakes.
+const WAVE: usize = 50;
+/// How often each of them writes and reads.
+const ROUNDS: u8 = 5;
 
 /// Who opens a session, asks for long values, and never reads an answer.
 struct Deaf {
@@ -89,9 +96,18 @@ fn request_of(session: SessionId, first: u64, gets: u32) -> Bytes {
 
 /// The most that was ever resident.
 fn peak_bytes(replica: &Replica) -> u64 {
+    status_bytes(replica, "VmHWM:")
+}
+
+/// What is resident now, without the program itself. What the system has moved to its swap space counts as well.
+fn held_bytes(replica: &Replica) -> u64 {
+    status_bytes(replica, "RssAnon:") + status_bytes(replica, "VmSwap:")
+}
+
+fn status_bytes(replica: &Replica, which: &str) -> u64 {
     let path = format!("/proc/{}/status", replica.id().as_raw_nonzero());
     let status = std::fs::read_to_string(path).expect("it runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(which));
     let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
     kib.expect("a size") << 10
 }
@@ -185,4 +201,60 @@ fn a_client_may_ask_for_more_than_its_queue_holds_if_it_reads_the_answers() {
         }
     });
     assert_eq!(files.counter(1, metrics::GATEWAY_SLOW_CLIENTS), Some(0));
+}
+
+/// Adds clients until there are `count`. Then all of them write and read at the same time.
+async fn grow_and_work(mut clients: Vec<Client>, count: usize) -> Vec<Client> {
+    while clients.len() < count {
+        let wave = (clients.len()..count).take(WAVE);
+        let wave: JoinSet<_> = wave.map(|_| clients[0].connect_beside()).collect();
+        let connected = wave.join_all().await.into_iter();
+        clients.extend(connected.map(|client| client.expect("there is a place")));
+    }
+    let work = |(index, client): (usize, Client)| async move {
+        for round in 0..ROUNDS {
+            let (key, value) = (&index.to_le_bytes(), &[round; 64]);
+            let put = KvCommand::Put { key, value }.encode().expect("it is short");
+            client.call(put).await.expect("a reply");
+            let get = KvCommand::Get { key }.encode().expect("it is short");
+            assert!(client.query(get).await.expect("an answer").ends_with(value));
+        }
+        client
+    };
+    let working: JoinSet<_> = clients.into_iter().enumerate().map(work).collect();
+    working.join_all().await
+}
+
+#[test]
+fn a_thousand_active_clients_stay_within_the_budget_each_and_together() {
+    let (_turn, directory) = (one_at_a_time(), directory());
+    let files = Files::make(directory.path(), 1);
+    let replica = files.start(1, true);
+    let config = ClientFile::read(files.client_config()).and_then(|file| file.config());
+    let (grown, status) = block_on(async {
+        let first = Client::connect(config.expect("it was written")).await;
+        // After the first wave, everything that is needed only once exists.
+        let clients = grow_and_work(vec![first.expect("a client")], WAVE).await;
+        let before = held_bytes(&replica);
+        let clients = grow_and_work(clients, CROWD).await;
+        let grown = held_bytes(&replica).saturating_sub(before);
+        (
+            grown,
+            clients[0].status(ReplicaId(1)).await.expect("a status"),
+        )
+    });
+    let gauge = |metric| status.metrics.get(metric).expect("it is reported");
+    let connected = gauge(metrics::GATEWAY_CLIENTS);
+    assert!(connected >= CROWD as u64, "only {connected} are connected");
+
+    // Short commands leave windows and queues nearly empty, so the lines for those are left out. They would hide any growth.
+    let line = |name| files.budget_line_bytes(1, name);
+    let reserved = line("clients_connections") / gauge(metrics::GATEWAY_CLIENTS_LIMIT)
+        + line("session_table") / SESSIONS_MAX as u64;
+    let each = grown / (CROWD - WAVE) as u64;
+    let (peak, budget) = (peak_bytes(&replica), files.budget_bytes(1));
+    println!("{each} of {reserved} bytes for each client, {peak} of {budget} bytes in all");
+    assert!(each > 0, "the connections were not measured");
+    assert!(each <= reserved, "{each} bytes, {reserved} are reserved");
+    assert!(peak <= budget, "{peak} bytes, the budget is {budget}");
 }

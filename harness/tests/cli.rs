@@ -18,6 +18,7 @@ mod compare;
 mod dependencies;
 mod disks;
 mod door;
+mod fallbacks;
 mod frozen_disk;
 mod full_disks;
 mod gateway;

@@ -165,7 +165,7 @@ fn wait(child: &mut Child, what: &[&str]) -> Option<i32> {
 pub const SMALL_FILES: [&str; 2] = ["--segment-mib", "8"];
 
 /// Each replica fills several segments with zeros when it starts: by default that would be 200 MB.
-const SMALL_SEGMENTS: &str = "[storage]\nsegment_bytes = 4194304\n";
+pub const SMALL_SEGMENTS: &str = "[storage]\nsegment_bytes = 4194304\n";
 
 /// Files of a cluster in a directory, ready to start.
 pub struct Files {
@@ -330,8 +330,14 @@ impl Files {
 
     /// What a replica said at its start that it may hold.
     pub fn budget_bytes(&self, id: u8) -> u64 {
+        self.budget_line_bytes(id, "engine")
+    }
+
+    /// The figure in the line of that budget that begins with `name`.
+    pub fn budget_line_bytes(&self, id: u8, name: &str) -> u64 {
+        let start = format!("budget: {name} ");
         let log = std::fs::read_to_string(self.log(id)).expect("a log");
-        let line = log.lines().find(|line| line.contains("budget: engine"));
+        let line = log.lines().find(|line| line.contains(&start));
         let sum = line.and_then(|line| line.split(" = ").nth(1));
         sum.and_then(|sum| sum.split(' ').next()?.parse().ok())
             .expect("a budget")

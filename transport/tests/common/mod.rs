@@ -20,7 +20,7 @@ use synod_transport::{
     TransportConfig, TransportError, make_certificates,
 };
 
-pub use network::{Inbox, QuicNetwork, start};
+pub use network::{Calls, Inbox, QuicNetwork, start, start_loop};
 
 pub const CLUSTER: ClusterId = ClusterId(0x5e1f);
 

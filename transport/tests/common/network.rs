@@ -1,9 +1,9 @@
 //! A replica's network with either driver: quinn's tasks, or a loop that owns the socket. The test program `own_driver`
-//! has the latter.
+//! has the latter, with io_uring for replicas with odd ids and without it for the others.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_engine::ids::{ClientId, ReplicaId};
@@ -24,6 +24,14 @@ pub enum QuicNetwork {
 pub enum Inbox {
     Tasks(synod_transport::Inbox),
     Loop(Shared),
+}
+
+/// How a loop asks the kernel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Calls {
+    Plain,
+    /// Through io_uring where the kernel allows it.
+    Ring,
 }
 
 /// `None` after the network was closed.
@@ -58,10 +66,29 @@ pub fn start(config: TransportConfig) -> Result<(QuicNetwork, Inbox), TransportE
         let (network, inbox) = synod_transport::start(config)?;
         return Ok((QuicNetwork::Tasks(network), Inbox::Tasks(inbox)));
     }
-    let network = Arc::new(Mutex::new(Some(DirectNetwork::new(&config)?)));
+    match config.replica.0 % 2 {
+        0 => start_loop(&config, Calls::Plain),
+        _ => start_loop(&config, Calls::Ring),
+    }
+}
+
+pub fn start_loop(
+    config: &TransportConfig,
+    calls: Calls,
+) -> Result<(QuicNetwork, Inbox), TransportError> {
+    let mut network = DirectNetwork::new(config)?;
+    if calls == Calls::Ring
+        && let Err(error) = network.use_ring()
+    {
+        eprintln!("replica {} has no io_uring: {error}", config.replica.0);
+    }
+    let network = Arc::new(Mutex::new(Some(network)));
     let turning = Arc::clone(&network);
     let turn = |network: &mut DirectNetwork| {
-        network.receive(true).expect("the socket works");
+        // As in a replica, only the sleep tells of datagrams. It must not last, since the test runs on the same thread.
+        let woken = network.sleep(Instant::now(), [None, None]);
+        let is_readable = woken.expect("it can sleep").by_datagrams;
+        network.receive(is_readable).expect("the socket works");
         network.send_all();
     };
     let turns = tokio::spawn(async move {
