@@ -42,7 +42,7 @@ pub struct Timers {
     /// The interval between heartbeats.
     pub heartbeat_ns: u64,
     /// A replica that has been silent for this long is considered gone. This is several heartbeats, so that one late
-    /// turn on a busy machine does not trigger an election.
+    /// turn on a busy machine does not trigger an election. A peer with a long or unsteady round trip gets more time.
     pub election_timeout_ns: u64,
     /// The upper bound of the random part of each election delay.
     pub election_jitter_ns: u64,

@@ -50,6 +50,7 @@ use crate::paxos::slots::Slots;
 use crate::paxos::tenure::Tenure;
 use crate::paxos::validation::{Validator, Violations};
 use crate::quorum::Quorums;
+use crate::seams::RoundTrip;
 
 use counters::Counters;
 use succession::Succession;
@@ -157,7 +158,7 @@ impl Replica {
             Input::HandOver(to) => self.begin_handover(now, to),
             Input::PeerGone(peer) => self.on_peer_gone(now, peer, out),
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
-            Input::RoundTrip { peer, time_ns } => self.on_round_trip(peer, time_ns),
+            Input::RoundTrip { peer, round_trip } => self.on_round_trip(peer, round_trip),
             Input::Unsent { peer, bytes } => self.on_unsent(peer, bytes),
             Input::Paused { gap_ns } => self.on_pause(now, gap_ns),
             Input::Deadline => self.on_deadline(now, out),
@@ -178,8 +179,8 @@ impl Replica {
         }
     }
 
-    fn on_round_trip(&mut self, peer: ReplicaId, time_ns: u64) {
-        self.election.round_trips.set(peer, time_ns);
+    fn on_round_trip(&mut self, peer: ReplicaId, round_trip: RoundTrip) {
+        self.election.round_trips.set(peer, round_trip);
         if let Role::Leader(leader) = &mut self.role {
             leader.follow_round_trips(&self.election.round_trips);
         }
@@ -339,6 +340,11 @@ impl Replica {
     /// Whether this replica is the leader, although it may not serve clients yet, or not any more.
     pub fn leads(&self) -> bool {
         matches!(self.role, Role::Leader(_))
+    }
+
+    /// How long this peer may take to answer: an election timeout, or more if its path is long.
+    pub(crate) fn timeout_ns(&self, peer: ReplicaId) -> u64 {
+        self.election.round_trips.timeout_ns(peer, &self.config)
     }
 
     fn voting_peers(&self) -> ReplicaSet {

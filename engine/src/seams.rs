@@ -219,8 +219,8 @@ pub trait Network {
         Vec::new()
     }
 
-    /// The shortest round trip to a connected peer, in nanoseconds. Without it, all peers count as equally near.
-    fn round_trip_ns(&self, _peer: ReplicaId) -> Option<u64> {
+    /// What has been measured of the path to a connected peer. Without it, all peers count as equally near, and the timers have to suit the network.
+    fn round_trip(&self, _peer: ReplicaId) -> Option<RoundTrip> {
         None
     }
 
@@ -239,6 +239,25 @@ pub trait Network {
 
     /// Reports the values of its metrics.
     fn report_metrics(&self, report: &mut Report<'_>);
+}
+
+/// How long a packet and its acknowledgement take, in nanoseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RoundTrip {
+    /// The length of the path without its queues.
+    pub shortest_ns: u64,
+    /// What is rarely exceeded at present: the mean and four times the mean deviation, as in RFC 6298.
+    pub overdue_ns: u64,
+}
+
+impl RoundTrip {
+    /// One that always takes the same time.
+    pub fn steady(time_ns: u64) -> RoundTrip {
+        RoundTrip {
+            shortest_ns: time_ns,
+            overdue_ns: time_ns,
+        }
+    }
 }
 
 /// How many commands or queries a state machine is told of in advance. Their entries have to stay in the cache until it is their turn.

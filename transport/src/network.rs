@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quinn::VarInt;
 use synod_engine::ids::{ClientId, ReplicaId, ReplicaSet};
 use synod_engine::metrics::Report;
-use synod_engine::seams::Network;
+use synod_engine::seams::{Network, RoundTrip};
 use synod_engine::wire::{Frame, Lane};
 use tokio::task::AbortHandle;
 
@@ -164,8 +164,14 @@ impl Network for QuicNetwork {
         self.mesh.link(peer).map_or(0, |link| link.unsent_bytes())
     }
 
-    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
-        Some(self.mesh.link(peer)?.stats()?.path.min_rtt.as_nanos() as u64)
+    fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
+        let path = self.mesh.link(peer)?.stats()?.path;
+        // Quinn keeps the deviation to itself, so round trips are taken to lie as far above their mean as below.
+        let overdue = path.rtt + path.rtt.saturating_sub(path.min_rtt);
+        Some(RoundTrip {
+            shortest_ns: path.min_rtt.as_nanos() as u64,
+            overdue_ns: overdue.as_nanos() as u64,
+        })
     }
 
     fn flush(&mut self) {

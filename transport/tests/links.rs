@@ -354,6 +354,7 @@ async fn only_a_connected_peer_has_a_round_trip() {
     let cluster = Cluster::new(3);
     let ((one, _inbox), _two) = (cluster.start(1), cluster.start(2));
     linked(&one, 1).await;
-    assert!(one.round_trip_ns(ReplicaId(2)) > Some(0));
-    assert_eq!([3, 9].map(|id| one.round_trip_ns(ReplicaId(id))), [None; 2]);
+    let round_trip = one.round_trip(ReplicaId(2)).expect("it is connected");
+    assert!((1..=round_trip.overdue_ns).contains(&round_trip.shortest_ns));
+    assert_eq!([3, 9].map(|id| one.round_trip(ReplicaId(id))), [None; 2]);
 }

@@ -17,8 +17,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             .without(config.replica)
             .iter()
         {
-            if let Some(time_ns) = self.network.round_trip_ns(peer) {
-                let input = Input::RoundTrip { peer, time_ns };
+            if let Some(round_trip) = self.network.round_trip(peer) {
+                let input = Input::RoundTrip { peer, round_trip };
                 self.replica.step(now, input, &mut self.out);
             }
             if self.replica.leads() && self.replica.config().voters.contains(peer) {

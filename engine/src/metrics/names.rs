@@ -133,6 +133,8 @@ crate::define_metrics! {
     DISK_STALLS: Counter, Times;
     /// Times that this leader stepped down because nothing was chosen.
     PROGRESS_STALLS: Counter, Times;
+    /// Heartbeats that came half an election timeout or more after the one before. Unless a peer was down, an election was close.
+    HEARTBEATS_LATE: Counter, Messages;
     /// Times that this leader stepped down because its disk was slower than the others', or began to hand over because it hung.
     DISK_HANDOVERS: Counter, Times;
     /// Times that this leader began to hand over because its links had become much slower.

@@ -127,6 +127,12 @@ impl Election {
         self.heard[usize::from(peer.0)].is_some()
     }
 
+    /// Whether a heartbeat of this peer that came now would be half an election timeout after the one before.
+    pub fn is_late(&self, now: Time, peer: ReplicaId, config: &Config) -> bool {
+        let last = self.heard[usize::from(peer.0)].as_ref();
+        last.is_some_and(|last| now.since(last.at) >= config.timers.election_timeout_ns / 2)
+    }
+
     /// The ballot at which this peer has led according to its last heartbeat.
     pub fn led_at(&self, peer: ReplicaId) -> Option<Ballot> {
         let last = &self.heard[usize::from(peer.0)].as_ref()?.heartbeat;
@@ -179,7 +185,7 @@ impl Election {
             && ballot >= promised
         {
             let range = config.timers.election_jitter_ns / GONE_JITTER_SHARE;
-            let missed_at = at.plus(silence_ns(config)).max(now);
+            let missed_at = at.plus(self.round_trips.silence_ns(peer, config)).max(now);
             let campaign_at = missed_at.plus(self.random.below(range));
             self.campaign_at = self.campaign_at.min(campaign_at);
         }
@@ -211,9 +217,9 @@ impl Election {
     /// How long `peer` may be silent before its leadership, or the leader that it reports, no longer counts.
     fn patience_with_ns(&self, peer: ReplicaId, config: &Config) -> u64 {
         if self.gone.contains(peer) {
-            silence_ns(config)
+            self.round_trips.silence_ns(peer, config)
         } else {
-            config.timers.election_timeout_ns
+            self.round_trips.timeout_ns(peer, config)
         }
     }
 
@@ -227,7 +233,8 @@ impl Election {
         self.leader_is_excused = false;
         self.attempts = 0;
         let jitter = self.random.below(config.timers.election_jitter_ns);
-        self.campaign_at = now.plus(config.timers.election_timeout_ns).plus(jitter);
+        let timeout_ns = self.round_trips.timeout_ns(ballot.replica, config);
+        self.campaign_at = now.plus(timeout_ns).plus(jitter);
     }
 
     /// Forgets the leader and waits for a random time before the next candidacy, longer after each failed one.
@@ -241,7 +248,8 @@ impl Election {
     /// Gives a candidate that was just promised a ballot time to become leader.
     pub fn defer_campaign(&mut self, now: Time, config: &Config) {
         let jitter = self.random.below(config.timers.election_jitter_ns);
-        let until = now.plus(config.timers.election_timeout_ns).plus(jitter);
+        let timeout_ns = self.round_trips.longest_timeout_ns(config);
+        let until = now.plus(timeout_ns).plus(jitter);
         self.campaign_at = self.campaign_at.max(until);
     }
 
@@ -274,7 +282,7 @@ impl Election {
     /// anyone if the disks of the others were slower than that.
     pub fn patience_ns(&self, config: &Config) -> u64 {
         let doublings = self.attempts.saturating_sub(1).min(PATIENCE_DOUBLINGS_MAX);
-        config.timers.election_timeout_ns << doublings
+        self.round_trips.longest_timeout_ns(config) << doublings
     }
 
     /// The ballot of the leader, if it was heard within an election timeout, or just now if its process is said to have
@@ -299,8 +307,8 @@ impl Election {
         now: Time,
         config: &'a Config,
     ) -> impl Iterator<Item = (ReplicaId, &'a Heartbeat)> + 'a {
-        let timeout_ns = config.timers.election_timeout_ns;
-        self.heard_within(now, config, move |_| timeout_ns)
+        let timeout_ns = |peer| self.round_trips.timeout_ns(peer, config);
+        self.heard_within(now, config, timeout_ns)
     }
 
     /// The replicas heard within an election timeout, or just now if their processes are said to have ended.
@@ -408,10 +416,10 @@ impl Election {
 
     fn next_heartbeat_at(&self, config: &Config) -> Time {
         match (self.leader, self.last_role) {
-            (Some((_, at)), Some(HeartbeatRole::Follower)) => {
+            (Some((ballot, at)), Some(HeartbeatRole::Follower)) => {
                 let interval_ns = config.timers.heartbeat_ns / QUESTIONS_PER_HEARTBEAT;
                 let question_at = self.heartbeat_sent_at.plus(interval_ns);
-                let missed_at = at.plus(silence_ns(config));
+                let missed_at = at.plus(self.round_trips.silence_ns(ballot.replica, config));
                 self.heartbeat_at.min(question_at.max(missed_at))
             }
             _ => self.heartbeat_at,
@@ -472,11 +480,6 @@ pub(super) fn keeps_up(heartbeat: &Heartbeat, config: &Config, expected: Slot) -
     let owed_max = config.limits.unsynced_bytes_max as u64 / KEEPING_UP_SHARE;
     let lag_max = 2 * config.limits.window_slots_max;
     u64::from(heartbeat.unsynced_bytes) <= owed_max && heartbeat.received.0 + lag_max >= expected.0
-}
-
-/// A live leader is heard at least this often: at every heartbeat, which may be a little late.
-fn silence_ns(config: &Config) -> u64 {
-    config.timers.heartbeat_ns + config.timers.heartbeat_ns / 4
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@
 //!
 //! Clients have nobody to talk to meanwhile, so both stages have a limit. After that the leader goes on.
 
-use crate::config::{Config, Timers};
+use crate::config::Config;
 use crate::ids::{Ballot, ReplicaId, Slot, Time};
 use crate::message::HeartbeatRole;
 use crate::paxos::election::{Election, keeps_up};
@@ -51,9 +51,9 @@ impl Handover {
 
     /// Whether this stage takes too long. The others would have elected a new leader by then if this one had died. Until `chosen_at`,
     /// clients were still being answered: a full intake alone takes about that long.
-    pub fn is_overdue(&self, now: Time, chosen_at: Time, timers: &Timers) -> bool {
+    pub fn is_overdue(&self, now: Time, chosen_at: Time, timeout_ns: u64) -> bool {
         let waited_ns = now.since(self.since.max(chosen_at));
-        waited_ns.max(now.since(self.since) / TIMEOUTS_MAX) >= timers.election_timeout_ns
+        waited_ns.max(now.since(self.since) / TIMEOUTS_MAX) >= timeout_ns
     }
 }
 

@@ -1,26 +1,58 @@
-//! How far away the peers are. See docs/decisions/67-uneven-clusters.md.
+//! How far away the peers are. See docs/decisions/67-uneven-clusters.md and 70-patience.md.
 //!
-//! Nothing about safety depends on this. It only decides whom to ask, how much delay to expect, and who wins a tie.
+//! Nothing about safety depends on this. It only decides whom to ask, how long to wait, and who wins a tie.
 
 use crate::config::Config;
 use crate::ids::{REPLICAS_MAX, ReplicaId};
+use crate::seams::RoundTrip;
 
 /// Shorter round trips limit no transfer, and on a busy machine their differences are mostly noise.
 const NEAR_NS: u64 = 5_000_000;
 /// No path on which a cluster works is longer.
 const LONGEST_NS: u64 = 10_000_000_000;
+/// A peer is waited for at least so many round trips. Each loss in a row holds up its heartbeats for about one.
+const ROUND_TRIPS_IN_TIMEOUT: u64 = 3;
 
-/// The shortest round trip to each peer, as the network has last reported it. One that it has never reported is zero.
+/// The round trip to each peer, as the network has last reported it. One that it has never reported is zero.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct RoundTrips([u64; REPLICAS_MAX as usize + 1]);
+pub struct RoundTrips([RoundTrip; REPLICAS_MAX as usize + 1]);
 
 impl RoundTrips {
-    pub fn set(&mut self, peer: ReplicaId, round_trip_ns: u64) {
-        self.0[usize::from(peer.0)] = round_trip_ns.min(LONGEST_NS);
+    pub fn set(&mut self, peer: ReplicaId, round_trip: RoundTrip) {
+        self.0[usize::from(peer.0)] = round_trip;
     }
 
+    /// The shortest one.
     pub fn ns(&self, peer: ReplicaId) -> u64 {
-        self.0[usize::from(peer.0)]
+        self.0[usize::from(peer.0)].shortest_ns.min(LONGEST_NS)
+    }
+
+    /// How long this peer may be silent, or take to answer.
+    pub fn timeout_ns(&self, peer: ReplicaId, config: &Config) -> u64 {
+        let needed_ns = ROUND_TRIPS_IN_TIMEOUT * self.overdue_ns(peer, config);
+        needed_ns.max(config.timers.election_timeout_ns)
+    }
+
+    /// The same for an election, which may need any voter.
+    pub fn longest_timeout_ns(&self, config: &Config) -> u64 {
+        let each = config
+            .voters
+            .iter()
+            .map(|voter| self.timeout_ns(voter, config));
+        each.fold(config.timers.election_timeout_ns, u64::max)
+    }
+
+    /// Unless something is lost, this peer is heard at least this often: at every heartbeat, which may be a little late.
+    pub fn silence_ns(&self, peer: ReplicaId, config: &Config) -> u64 {
+        let heartbeat_ns = config.timers.heartbeat_ns;
+        let spread_ns = self.overdue_ns(peer, config).saturating_sub(self.ns(peer));
+        heartbeat_ns + (heartbeat_ns / 4).max(spread_ns / 2)
+    }
+
+    /// A pause of either process is measured as a round trip, and stays in the estimate if the peer then dies. So this has a limit.
+    fn overdue_ns(&self, peer: ReplicaId, config: &Config) -> u64 {
+        let credible_ns = 2 * self.ns(peer) + config.timers.election_timeout_ns;
+        self.0[usize::from(peer.0)].overdue_ns.min(credible_ns)
     }
 
     /// Whether this peer is not much farther away than the nearest of `all`.

@@ -23,6 +23,7 @@ pub(super) struct Counters {
     pub(super) own_stalls: u64,
     /// Reports that the process of a peer has ended.
     pub(super) peers_gone: u64,
+    pub(super) heartbeats_late: u64,
     /// Requests of which a part had to wait for a later turn of their session.
     pub(super) requests_deferred: u64,
     pub(super) proposals: u64,
@@ -142,6 +143,7 @@ impl Replica {
         report(metrics::TAKE_OVERS, own.take_overs);
         report(metrics::OWN_STALLS, own.own_stalls);
         report(metrics::PEERS_GONE, own.peers_gone);
+        report(metrics::HEARTBEATS_LATE, own.heartbeats_late);
         report(metrics::VALUES_OMITTED, own.values_omitted);
         report(metrics::ACCEPTS_BY_REFERENCE, own.accepts_by_reference);
         report(metrics::REFERENCES_UNKNOWN, own.references_unknown);

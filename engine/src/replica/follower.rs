@@ -261,6 +261,7 @@ impl Replica {
         self.learner
             .observe_commit_index(now, commit_index, self.slots.commit_index());
         let (role, led_at) = (heartbeat.role, self.election.led_at(from));
+        self.counters.heartbeats_late += u64::from(self.election.is_late(now, from, &self.config));
         self.election.on_heartbeat(now, from, heartbeat);
         if role != HeartbeatRole::Leader {
             return self.note_role(now, from, (role, ballot), commit_index);

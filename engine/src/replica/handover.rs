@@ -139,7 +139,8 @@ impl Replica {
             return;
         };
         if let Some(handover) = leader.handover {
-            if handover.is_overdue(now, leader.progress_at(), &self.config.timers) {
+            let timeout_ns = self.timeout_ns(handover.to);
+            if handover.is_overdue(now, leader.progress_at(), timeout_ns) {
                 self.abandon_handover();
             }
         } else if now >= leader.excused_until && self.only_own_disk_hangs(now, leader) {

@@ -4,6 +4,7 @@ use crate::entry::{Entry, VoterChange};
 use crate::ids::{Lsn, ReplicaId, Slot};
 use crate::members::Members;
 use crate::message::{Message, SnapshotInfo, Value};
+use crate::seams::RoundTrip;
 #[cfg(doc)]
 use crate::{output::Output, replica::Replica};
 
@@ -77,8 +78,8 @@ pub enum Input {
     RoundTrip {
         /// The peer.
         peer: ReplicaId,
-        /// The shortest round trip, in nanoseconds.
-        time_ns: u64,
+        /// The result.
+        round_trip: RoundTrip,
     },
     /// Values wait for the link to a peer.
     Unsent {

@@ -376,8 +376,9 @@ impl Replica {
         let promised = candidate.promised(self.slots.members());
         let fetching = promised.len() >= usize::from(self.config.quorums.prepare);
         let timers = &self.config.timers;
+        let timeout_ns = self.election.round_trips.longest_timeout_ns(&self.config);
         let hopeless = if fetching {
-            self.learner.behind_ns(now) >= timers.election_timeout_ns
+            self.learner.behind_ns(now) >= timeout_ns
         } else if candidate.announced {
             now.since(candidate.since) >= self.election.patience_ns(&self.config)
         } else {

@@ -7,6 +7,7 @@ use synod_engine::output::Output;
 use synod_engine::paxos::leader::Leader;
 use synod_engine::paxos::round_trips::RoundTrips;
 use synod_engine::paxos::slots::Slots;
+use synod_engine::seams::RoundTrip;
 
 use super::{ballot, no_slots};
 
@@ -456,7 +457,7 @@ fn a_stream_skips_what_its_peer_has_fetched_and_acknowledged() {
 fn no_value_is_believed_to_take_less_than_a_round_trip() {
     let (config, mut round_trips) = (config(), RoundTrips::default());
     let mut leader = leader(&config);
-    round_trips.set(TWO, 80 * MS);
+    round_trips.set(TWO, RoundTrip::steady(80 * MS));
     leader.follow_round_trips(&round_trips);
     let (slot, _) = leader.propose(Time(0), 10, &config);
     leader.on_accepted(Time(MS), TWO, slot, &config);

@@ -32,6 +32,7 @@ mod linger;
 mod listed_snapshot;
 mod lone;
 mod long_answers;
+mod long_paths;
 mod newcomer;
 mod offers;
 mod one;

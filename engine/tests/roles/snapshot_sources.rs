@@ -3,6 +3,7 @@
 use synod_engine::ids::{ReplicaId, Slot};
 use synod_engine::message::{HeartbeatRole, Message, SnapshotInfo, SnapshotPart};
 use synod_engine::replica::Input;
+use synod_engine::seams::RoundTrip;
 
 use super::ballot;
 use super::one::{MS, One, accept, config, heartbeat, leading, set, value};
@@ -151,8 +152,8 @@ fn the_only_source_is_asked_afresh_when_it_no_longer_has_the_snapshot() {
 fn more_parts_are_requested_ahead_from_a_far_source() {
     let asked = [1, 20, 80].map(|round_trip_ms| {
         let mut one = One::new(config(3));
-        let (peer, time_ns) = (ReplicaId(2), round_trip_ms * MS);
-        one.step(Input::RoundTrip { peer, time_ns });
+        let (peer, round_trip) = (ReplicaId(2), RoundTrip::steady(round_trip_ms * MS));
+        one.step(Input::RoundTrip { peer, round_trip });
         let part = |nth: u64| SnapshotPart {
             snapshot: SnapshotInfo {
                 slot: Slot(90),

@@ -10,6 +10,7 @@ use synod_engine::metrics;
 use synod_engine::output::Outgoing;
 use synod_engine::quorum::Quorums;
 use synod_engine::replica::{Input, VoterRefusal};
+use synod_engine::seams::RoundTrip;
 use synod_engine::wire::client::VoterRequest;
 
 use super::one::{
@@ -168,7 +169,7 @@ fn a_far_replica_may_lag_by_what_is_chosen_in_its_round_trips() {
     let is_added = [MS, 50 * MS].map(|time_ns| {
         one.step(Input::RoundTrip {
             peer: FOUR,
-            time_ns,
+            round_trip: RoundTrip::steady(time_ns),
         });
         ask(&one, VoterRequest::Add(FOUR)).is_ok()
     });

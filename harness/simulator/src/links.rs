@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
-use synod_engine::paxos::round_trips::RoundTrips;
+use synod_engine::seams::RoundTrip;
 use synod_engine::wire::Lane;
 
 use crate::faults::{Fault, Strikes};
@@ -64,7 +64,7 @@ pub struct Links {
 /// What a replica can know about its links.
 #[derive(Clone, Copy, Default)]
 pub struct Paths {
-    pub round_trips: RoundTrips,
+    pub round_trips: [Option<RoundTrip>; REPLICAS_MAX as usize + 1],
     pub unsent_bytes: [usize; REPLICAS_MAX as usize + 1],
 }
 
@@ -215,9 +215,12 @@ impl Links {
         let mut paths = Paths::default();
         for to in (1..=self.replicas as u8).map(ReplicaId) {
             let slowness = self.link(from, to).slowness + self.link(to, from).slowness;
-            paths
-                .round_trips
-                .set(to, (2 + slowness) * self.plan.delay_min_ns);
+            let shortest_ns = (2 + slowness) * self.plan.delay_min_ns;
+            let queue_ns = self.link(from, to).busy_until.saturating_sub(now);
+            paths.round_trips[usize::from(to.0)] = Some(RoundTrip {
+                shortest_ns,
+                overdue_ns: 2 * shortest_ns + queue_ns,
+            });
             let link = self.link(from, to);
             while let Some(&(until, bytes)) = link.unsent.front()
                 && until <= now

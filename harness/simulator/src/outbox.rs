@@ -8,7 +8,7 @@ use bytes::Bytes;
 use synod_engine::ids::{ClientId, ReplicaId};
 use synod_engine::metrics::Report;
 use synod_engine::random::SplitMix64;
-use synod_engine::seams::Network;
+use synod_engine::seams::{Network, RoundTrip};
 use synod_engine::wire::{FRAME_PREFIX_BYTES, Frame, Lane};
 
 use crate::links::Paths;
@@ -100,8 +100,8 @@ impl Network for Outbox {
         self.paths.get().unsent_bytes[usize::from(peer.0)]
     }
 
-    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
-        Some(self.paths.get().round_trips.ns(peer)).filter(|ns| *ns > 0)
+    fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
+        self.paths.get().round_trips[usize::from(peer.0)]
     }
 
     fn flush(&mut self) {

@@ -20,6 +20,8 @@ use synod_transport::{
     make_certificates,
 };
 
+use crate::links::Paths;
+
 use crate::member::CLUSTER;
 
 const PORT: u16 = 7_000;
@@ -228,6 +230,17 @@ impl Transports {
         let due = running.endpoint.deadline(instant);
         let due = due.map(|due| Time((due - origin).as_nanos() as u64));
         Some(Turned { due, is_busy })
+    }
+
+    /// What QUIC has measured at a replica that runs.
+    pub fn paths(&mut self, at: ReplicaId) -> Option<Paths> {
+        let (running, mut paths) = (self.running(at)?, Paths::default());
+        for peer in 1..paths.round_trips.len() {
+            if let Some((round_trip, bytes)) = running.endpoint.path(ReplicaId(peer as u8)) {
+                (paths.round_trips[peer], paths.unsent_bytes[peer]) = (Some(round_trip), bytes);
+            }
+        }
+        Some(paths)
     }
 
     /// Whether a turn at `due` is to be scheduled, in global time: not if an earlier one comes anyway.

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use bytes::BytesMut;
 use synod_engine::ids::ReplicaId;
-use synod_engine::seams::Arrival;
+use synod_engine::seams::{Arrival, RoundTrip};
 use synod_engine::wire::{Frame, Lane};
 
 use super::endpoint::Endpoint;
@@ -82,6 +82,13 @@ impl DetachedEndpoint {
         let before = self.counters.handshakes_begun.get();
         self.endpoint.answer_callers();
         self.counters.handshakes_begun.get() > before
+    }
+
+    /// The round trip to a connected peer, and the bytes of values that wait for it.
+    pub fn path(&self, peer: ReplicaId) -> Option<(RoundTrip, usize)> {
+        self.endpoint
+            .round_trip(peer)
+            .zip(self.endpoint.unsent_bytes(peer))
     }
 
     /// When the next turn is due, even if nothing arrives. `now` is the time of the last one.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_engine::ids::{ClientId, ReplicaId, ReplicaSet};
 use synod_engine::metrics::Report;
-use synod_engine::seams::{Arrival, Network};
+use synod_engine::seams::{Arrival, Network, RoundTrip};
 use synod_engine::wire::{Frame, Lane};
 
 use super::endpoint::Endpoint;
@@ -311,8 +311,8 @@ impl Network for DirectNetwork {
         self.endpoint.unsent_bytes(peer).unwrap_or(0)
     }
 
-    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
-        self.endpoint.round_trip_ns(peer)
+    fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
+        self.endpoint.round_trip(peer)
     }
 
     fn flush_peers(&mut self) {

@@ -12,6 +12,7 @@ use quinn_proto::{
 };
 use synod_engine::ids::Time;
 use synod_engine::prefetch::Prefetch;
+use synod_engine::seams::RoundTrip;
 
 use super::established::Established;
 use super::parameters::{Parameters, ResetToken};
@@ -351,6 +352,15 @@ impl Connection {
     pub fn round_trip_min(&self) -> Option<Duration> {
         let round_trip = &self.established.as_ref()?.recovery.round_trip;
         Some(Duration::from_nanos(round_trip.min()))
+    }
+
+    /// The same, with the time after which an acknowledgement is overdue.
+    pub fn round_trip_range(&self) -> Option<RoundTrip> {
+        let round_trip = &self.established.as_ref()?.recovery.round_trip;
+        Some(RoundTrip {
+            shortest_ns: round_trip.min(),
+            overdue_ns: round_trip.timeout(),
+        })
     }
 
     /// What was lost since the handshake.

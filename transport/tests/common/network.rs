@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_engine::ids::{ClientId, ReplicaId};
 use synod_engine::metrics::Report;
-use synod_engine::seams::{Arrival, Network};
+use synod_engine::seams::{Arrival, Network, RoundTrip};
 use synod_engine::wire::{Frame, Lane};
 use synod_transport::{DirectNetwork, Renewal, TransportConfig, TransportError};
 use tokio::task::AbortHandle;
@@ -189,10 +189,10 @@ impl Network for QuicNetwork {
         }
     }
 
-    fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
+    fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
         match self {
-            QuicNetwork::Tasks(network) => network.round_trip_ns(peer),
-            QuicNetwork::Loop(turning) => turning.get(|network| network.round_trip_ns(peer)),
+            QuicNetwork::Tasks(network) => network.round_trip(peer),
+            QuicNetwork::Loop(turning) => turning.get(|network| network.round_trip(peer)),
         }
     }
 

@@ -86,7 +86,9 @@ impl Leader {
         }
         let awaited = slots.get(received.next());
         let value_bytes = awaited.map_or(0, |entry| entry.value.len());
-        let retransmit_ns = peer.patience.duration_ns(value_bytes, config);
+        let patience_ns = peer.patience.duration_ns(value_bytes, config);
+        // A new leader has measured no latency yet.
+        let retransmit_ns = patience_ns.max(2 * peer.round_trip_ns);
         if !peer.streaming {
             if reachable {
                 peer.rewind(now, received.next());

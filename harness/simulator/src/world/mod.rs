@@ -426,7 +426,9 @@ impl<S: Seams> World<S> {
         } else {
             &mut member.inbox
         };
-        running.outbox.paths.set(self.links.paths(self.now, at));
+        let measured = self.transports.as_mut().and_then(|quic| quic.paths(at));
+        let paths = measured.unwrap_or_else(|| self.links.paths(self.now, at));
+        running.outbox.paths.set(paths);
         let outcome = running.driver.turn(local, inbox);
         let divergence = running.driver.take_divergence();
         match outcome {

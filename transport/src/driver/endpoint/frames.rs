@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use synod_engine::ids::{ClientId, ReplicaId};
 use synod_engine::metrics::Report;
+use synod_engine::seams::RoundTrip;
 use synod_engine::wire::{Frame, Lane};
 
 use super::Endpoint;
@@ -34,10 +35,10 @@ impl Endpoint {
         }
     }
 
-    /// The shortest round trip to a connected peer.
-    pub fn round_trip_ns(&self, peer: ReplicaId) -> Option<u64> {
+    /// The round trip to a connected peer.
+    pub fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
         let connection = self.connections.get(self.links.connection(peer)?)?;
-        Some(connection.quic.round_trip_min()?.as_nanos() as u64)
+        connection.quic.round_trip_range()
     }
 
     /// How much of the Data lane has not left for a connected peer.

@@ -1,0 +1,107 @@
+//! With the default timers, a replica waits longer for peers whose round trips are long or unsteady.
+
+use synod_engine::ids::{ReplicaId, Time};
+use synod_engine::message::HeartbeatRole;
+use synod_engine::metrics;
+use synod_engine::replica::Input;
+use synod_engine::seams::RoundTrip;
+
+use crate::ballot;
+use crate::one::{MS, One, config, heartbeat, leading};
+
+fn measure(one: &mut One, peer: u8, (shortest_ms, overdue_ms): (u64, u64)) {
+    let round_trip = RoundTrip {
+        shortest_ns: shortest_ms * MS,
+        overdue_ns: overdue_ms * MS,
+    };
+    let peer = ReplicaId(peer);
+    one.step(Input::RoundTrip { peer, round_trip });
+}
+
+/// The first millisecond at which `is_over` holds. It is asked before each turn, and may play the peers.
+fn ends_at(one: &mut One, mut is_over: impl FnMut(&mut One) -> bool) -> u64 {
+    let mut times = 0..10_000;
+    let found = times.find(|ms| {
+        one.at(*ms).tick();
+        assert!(one.replica.deadline() > Time(one.now), "it never sleeps");
+        is_over(one)
+    });
+    found.expect("it ends")
+}
+
+#[test]
+fn a_silent_leader_is_given_up_by_the_round_trips_of_its_own_path() {
+    for (peer, round_trip, is_gone, expected) in [
+        (2, (1, 2), false, 300),
+        (2, (200, 210), false, 630),
+        (2, (1, 200), false, 600),
+        // A pause of either process looks like a long round trip.
+        (2, (1, 9_000), false, 906),
+        (3, (200, 210), false, 300),
+        (2, (200, 210), true, 38),
+        (2, (200, 300), true, 80),
+    ] {
+        let mut one = One::new(config(3));
+        measure(&mut one, peer, round_trip);
+        one.receive(2, leading(ballot(1, 2), 0));
+        if is_gone {
+            one.step(Input::PeerGone(ReplicaId(2)));
+        }
+        let lost = ends_at(&mut one, |one| one.role() == HeartbeatRole::Leaderless);
+        assert_eq!(lost, expected, "{peer} {round_trip:?} {is_gone}");
+    }
+}
+
+#[test]
+fn a_candidate_waits_for_promises_that_have_far_to_travel() {
+    for (round_trip, expected) in [((1, 2), 300), ((400, 400), 1_200)] {
+        let mut one = One::new(config(3));
+        measure(&mut one, 3, round_trip);
+        one.stand();
+        let mut times = 0..;
+        let ended = times.find(|ms| {
+            one.at(*ms).tick();
+            one.role() != HeartbeatRole::Candidate
+        });
+        assert_eq!(ended, Some(expected));
+    }
+}
+
+#[test]
+fn a_leader_waits_for_a_far_successor() {
+    for (round_trip, expected) in [((1, 2), 300), ((400, 400), 1_200)] {
+        let (mut one, own) = One::established(config(3));
+        measure(&mut one, 2, round_trip);
+        let follows = heartbeat(own, HeartbeatRole::Follower, 1);
+        one.receive(2, follows.clone());
+        one.step(Input::HandOver(ReplicaId(2)));
+        let ended = ends_at(&mut one, |one| {
+            one.receive(2, follows.clone());
+            one.replica.serves()
+        });
+        assert_eq!(ended, expected);
+    }
+}
+
+#[test]
+fn the_first_value_is_not_sent_again_before_its_answer_can_have_come() {
+    for (round_trip, expected) in [((1, 2), 200), ((400, 400), 800)] {
+        let (mut one, own) = One::elected(config(3));
+        measure(&mut one, 2, round_trip);
+        let resent = ends_at(&mut one, |one| {
+            one.receive(2, heartbeat(own, HeartbeatRole::Leaderless, 0));
+            one.count(metrics::ACCEPTS_RESENT) > 0
+        });
+        assert_eq!(resent, expected);
+    }
+}
+
+#[test]
+fn a_heartbeat_is_late_after_half_an_election_timeout() {
+    let mut one = One::new(config(3));
+    let late = [500, 649, 799, 800].map(|ms| {
+        one.at(ms).receive(2, leading(ballot(1, 2), 0));
+        one.count(metrics::HEARTBEATS_LATE)
+    });
+    assert_eq!(late, [0, 0, 1, 1]);
+}
