@@ -171,6 +171,7 @@ impl Replica {
     fn on_pause(&mut self, now: Time, gap_ns: u64) {
         self.counters.own_stalls += 1;
         self.election.on_pause(gap_ns);
+        self.persist.on_pause(gap_ns);
         if let Role::Leader(leader) = &mut self.role {
             leader.on_pause(gap_ns);
             // Its disk may have been suspended with it.

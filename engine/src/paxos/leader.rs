@@ -128,6 +128,7 @@ impl Leader {
     pub fn on_pause(&mut self, gap_ns: u64) {
         self.progress_at = self.progress_at.plus(gap_ns);
         self.throttle.on_pause(gap_ns);
+        self.slowdown.on_pause(gap_ns);
         for peer in &mut self.peers {
             peer.stuck_since = peer.stuck_since.plus(gap_ns);
         }

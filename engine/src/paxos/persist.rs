@@ -13,6 +13,8 @@ pub struct Persist {
     durable: Lsn,
     /// When the disk last completed something, or when the first record was appended while nothing was waiting.
     progress_at: Time,
+    /// Whether that time was already extended once because this replica was suspended.
+    is_excused: bool,
     /// Records that are not durable yet, with the memory that each uses.
     unsynced: VecDeque<(Lsn, usize)>,
     unsynced_bytes: usize,
@@ -35,6 +37,7 @@ impl Persist {
             appended: last,
             durable: last,
             progress_at: Time(0),
+            is_excused: false,
             unsynced: VecDeque::new(),
             unsynced_bytes: 0,
             unsynced_bytes_max,
@@ -72,6 +75,7 @@ impl Persist {
         let news = durable > self.durable;
         if news {
             self.durable = durable;
+            self.is_excused = false;
             self.progress_at = now;
             // At least one write has ended. Under a light load, its padding is most of the log.
             self.appended_bytes = self.appended_bytes.next_multiple_of(self.block_bytes);
@@ -84,6 +88,13 @@ impl Persist {
             }
         }
         news
+    }
+
+    /// The disk may have been suspended with this replica. It is excused only once, or frequent pauses would hide that it hangs.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        if self.durable < self.appended && !std::mem::replace(&mut self.is_excused, true) {
+            self.progress_at = self.progress_at.plus(gap_ns);
+        }
     }
 
     /// Whether the disk keeps up well enough for another value.

@@ -389,3 +389,18 @@ fn requests_wait_up_to_a_limit_in_bytes() {
     assert!(room(&one, 1_000));
     assert!(!room(&one, 1_001));
 }
+
+#[test]
+fn one_pause_of_the_leader_is_no_stall_of_its_disk() {
+    let (mut one, _) = One::established(config(3));
+    one.disk_hangs = true;
+    one.step(Input::Entry(request(1).into()));
+    let stalls = [2_500, 5_000].map(|ms| {
+        one.at(ms).step(Input::Paused {
+            gap_ns: 2_500_000_000,
+        });
+        leads(&mut one, ms);
+        one.count(metrics::DISK_STALLS)
+    });
+    assert_eq!(stalls, [0, 1]);
+}

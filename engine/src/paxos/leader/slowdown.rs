@@ -93,6 +93,17 @@ impl Slowdown {
         }
     }
 
+    /// The time in which this replica was suspended does not lower the rate of its links.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        for (at, _) in self
+            .episode
+            .iter_mut()
+            .flat_map(|episode| &mut episode.ends)
+        {
+            *at = at.plus(gap_ns);
+        }
+    }
+
     /// Returns the new rate if the links have slowed down. A leader that gets nothing chosen at all steps down by another rule.
     fn look(&mut self, now: Time, waits: bool) -> Option<u64> {
         self.looked_at = now;
@@ -165,6 +176,20 @@ mod tests {
             ("just over", vec![good, (43, 10, true), (9, 10, false)]),
         ] {
             assert!(!is_noticed(&phases), "{what}");
+        }
+    }
+
+    #[test]
+    fn a_pause_does_not_make_a_full_link_slow() {
+        let (mut slowdown, mut now) = (Slowdown::new(Time(0)), Time(0));
+        for look in 0..200 {
+            now = now.plus(30_000_000);
+            if look == 100 {
+                now = now.plus(5_000_000_000);
+                slowdown.on_pause(5_000_000_000);
+            }
+            slowdown.chosen_bytes += 1_000;
+            assert_eq!(slowdown.look(now, look > 35), None);
         }
     }
 }
