@@ -116,6 +116,8 @@ synod_engine::define_metrics! {
     INBOX_STATUS_COALESCED: Counter, Requests;
     /// Connections closed because they sent invalid frames or messages.
     PROTOCOL_VIOLATIONS: Counter, Times;
+    /// System calls with which the event loop received, sent or slept. Those of quinn's driver are not counted.
+    UDP_SYSTEM_CALLS: Counter, Times;
     /// System calls that sent packets to peers and clients.
     UDP_SENDS: Counter, Times;
     /// Packets sent to peers and clients.

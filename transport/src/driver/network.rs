@@ -327,5 +327,6 @@ impl Network for DirectNetwork {
         self.counters.report_metrics(report);
         self.endpoint.report_metrics(report);
         report(metrics::UDP_RECEIVE_DROPPED, self.socket.drops());
+        report(metrics::UDP_SYSTEM_CALLS, self.socket.system_calls());
     }
 }

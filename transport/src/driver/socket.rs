@@ -41,6 +41,8 @@ pub struct DatagramSocket {
     batches: BatchRoom,
     /// There was no room for what waits to be sent.
     is_blocked: bool,
+    /// System calls beside those of a ring.
+    plain_calls: u64,
     counters: Arc<SocketCounters>,
 }
 
@@ -86,6 +88,7 @@ impl DatagramSocket {
             trains: Trains::default(),
             batches: BatchRoom::default(),
             is_blocked: false,
+            plain_calls: 0,
             counters,
         })
     }
@@ -99,6 +102,14 @@ impl DatagramSocket {
     /// The packets for which its buffer had no room.
     pub fn drops(&self) -> u64 {
         drops::count(&self.socket)
+    }
+
+    /// How often the kernel was asked to receive, send or sleep, apart from what follows an error.
+    pub fn system_calls(&self) -> u64 {
+        match &self.calls {
+            Calls::Plain(_) => self.plain_calls,
+            Calls::Ring(ring) => self.plain_calls + ring.system_calls,
+        }
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -145,7 +156,10 @@ impl DatagramSocket {
             take(received);
         };
         let more = match &mut self.calls {
-            Calls::Plain(room) => receive_into(room, (&self.socket, &self.offload.state), count),
+            Calls::Plain(room) => {
+                self.plain_calls += 1;
+                receive_into(room, (&self.socket, &self.offload.state), count)
+            }
             Calls::Ring(ring) => ring.receive(count),
         };
         if packets > 0 {
@@ -192,6 +206,7 @@ impl DatagramSocket {
                 by_events,
             });
         }
+        self.plain_calls += 1;
         let socket = self.socket.as_fd();
         let mut sources =
             [socket; 1 + EVENTS].map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
@@ -258,7 +273,10 @@ impl DatagramSocket {
         let trains = self.trains.first();
         let batch = self.batches.batch(trains);
         let mut gone = match &mut self.calls {
-            Calls::Plain(_) => batch.send(self.socket.as_fd()),
+            Calls::Plain(_) => {
+                self.plain_calls += 1;
+                batch.send(self.socket.as_fd())
+            }
             Calls::Ring(ring) => ring.send(&batch),
         };
         let mut packets = 0;

@@ -50,6 +50,7 @@ pub struct Ring {
     /// Of the current batch: the trains without a completion, and those that have left.
     sending: usize,
     sent: Sent,
+    pub system_calls: u64,
 }
 
 // SAFETY: the pointers of `pattern` are null, and any thread may use the ring.
@@ -86,6 +87,7 @@ impl Ring {
             events: Default::default(),
             sending: 0,
             sent: 0,
+            system_calls: 0,
         };
         // A kernel that has all of the above may still refuse the request. It is ended again, since another thread may use the ring.
         ring.listen();
@@ -159,7 +161,10 @@ impl Ring {
         if self.arrived.is_empty() {
             self.listen();
         }
-        self.enter(usize::from(!has_news && !wait.is_zero()), Some(wait))?;
+        let waits = !has_news && !wait.is_zero();
+        if waits || !self.ring.submission().is_empty() || self.ring.submission().taskrun() {
+            self.enter(usize::from(waits), Some(wait))?;
+        }
         Ok(self.events.each_mut().map(|event| {
             let is_readable = *event == Event::Readable;
             if is_readable {
@@ -204,6 +209,7 @@ impl Ring {
         let wait = wait.map(Timespec::from);
         let limit = wait.as_ref().map(|wait| SubmitArgs::new().timespec(wait));
         let limit = limit.unwrap_or_default();
+        self.system_calls += 1;
         let entered = self.ring.submitter().submit_with_args(completions, &limit);
         self.reap();
         match entered.as_ref().map_err(io::Error::raw_os_error) {

@@ -321,3 +321,26 @@ fn a_report_ends_a_sleep_although_a_later_datagram_has_met_it() {
         assert_eq!(socket.take_refusals(), [gone_at]);
     });
 }
+
+#[test]
+fn a_ring_finds_without_a_system_call_that_nothing_has_happened() {
+    both_ways("127.0.0.1:0", |socket| {
+        let (mut socket, event) = (
+            socket(),
+            eventfd(0, EventfdFlags::NONBLOCK).expect("an event"),
+        );
+        let look = |socket: &mut DatagramSocket| {
+            socket
+                .sleep(Duration::ZERO, [Some(event.as_fd()), None])
+                .expect("it looks")
+                .by_events[0]
+        };
+        assert!(!look(&mut socket));
+        let before = socket.system_calls();
+        assert!(!look(&mut socket));
+        let is_plain = matches!(socket.calls, Calls::Plain(_));
+        assert_eq!(socket.system_calls() - before, u64::from(is_plain));
+        rustix::io::write(&event, &1u64.to_ne_bytes()).expect("room");
+        assert!(look(&mut socket));
+    });
+}
