@@ -58,4 +58,9 @@ pub trait Backend: Send {
 
     /// Statistics on repeated writes.
     fn retries(&self) -> Retries;
+
+    /// How often its ring was entered, if it has one.
+    fn ring_calls(&self) -> u64 {
+        0
+    }
 }

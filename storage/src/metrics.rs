@@ -4,6 +4,8 @@ synod_engine::define_metrics! {
     // Writing the log.
     /// Completed syncs of the log.
     WAL_SYNCS: Counter, Times;
+    /// System calls that passed writes to io_uring or took their completions.
+    WAL_RING_CALLS: Counter, Times;
     /// Groups of records written, each with one write.
     WAL_GROUPS: Counter, Groups;
     /// Records written.

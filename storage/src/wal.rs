@@ -428,6 +428,7 @@ impl<B: Backend> Wal for WalCore<B> {
     fn report_metrics(&self, report: &mut Report<'_>) {
         let counts = &self.counts;
         report(metrics::WAL_SYNCS, counts.syncs);
+        report(metrics::WAL_RING_CALLS, self.backend.ring_calls());
         report(metrics::WAL_GROUPS, counts.groups);
         report(metrics::WAL_RECORDS, counts.records);
         report(metrics::WAL_BYTES, counts.bytes);

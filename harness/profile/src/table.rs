@@ -13,14 +13,28 @@ use crate::stage;
 const UNKNOWN_MAX: usize = 12;
 
 /// What costs a replica time however much is done at once.
-const EVENTS: [&Metric; 7] = [
+const EVENTS: [&Metric; 9] = [
     metrics::TURNS,
     metrics::PROCESS_SLEEPS,
+    metrics::UDP_SYSTEM_CALLS,
     metrics::UDP_SENDS,
     metrics::UDP_SENT_PACKETS,
     metrics::UDP_RECEIVES,
     metrics::UDP_RECEIVED_PACKETS,
+    metrics::WAL_RING_CALLS,
     metrics::WAL_SYNCS,
+];
+
+/// Parts of the names of the functions with which the C library and the kernel copy memory.
+const COPYING: [&str; 8] = [
+    "memmove",
+    "memcpy",
+    "rep_movs",
+    "copy_user",
+    "copy_to_user",
+    "copy_from_user",
+    "copy_to_iter",
+    "copy_from_iter",
 ];
 
 /// What was found out about one process while it was recorded.
@@ -62,6 +76,7 @@ pub fn process_profile(role: &str, stacks: &Stacks, spent: Spent) -> ProcessProf
         residual_percent: 100.0 * ratio(difference, spent.cpu_us as f64),
         cpu_us_per_command,
         wait_us_per_command: ratio(spent.wait_us as f64, spent.commands as f64),
+        copy_us_per_command: Some(copying_share(stacks) * cpu_us_per_command),
         stages: stages.collect(),
         events: Vec::new(),
         unknown: unknown(stacks),
@@ -81,6 +96,15 @@ pub fn events(before: &Readings, after: &Readings, commands: u64) -> Vec<EventRa
         per_slot: ratio(since(metric), slots),
     });
     rates.collect()
+}
+
+fn copying_share(stacks: &Stacks) -> f64 {
+    let copies = |leaf: &&str| COPYING.iter().any(|part| leaf.contains(part));
+    let copying = stacks
+        .iter()
+        .filter(|(frames, _)| frames.last().is_some_and(copies));
+    let samples: u64 = copying.map(|(_, count)| count).sum();
+    ratio(samples as f64, stacks.samples() as f64)
 }
 
 fn ratio(part: f64, whole: f64) -> f64 {
@@ -169,5 +193,11 @@ mod tests {
             .map(|leaf| leaf.function.as_str())
             .collect();
         assert_eq!(unknown, ["do_syscall_64_[k]"]);
+    }
+
+    #[test]
+    fn copies_count_in_whichever_stage_they_are_made() {
+        let stacks = "a;__memmove_avx_unaligned_erms 2\nb;_copy_to_iter_[k] 1\nmemcpy;clear_page_erms_[k] 5\n";
+        assert_eq!(copying_share(&Stacks::parse(stacks).unwrap()), 0.375);
     }
 }

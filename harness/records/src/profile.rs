@@ -110,6 +110,7 @@ impl Profile {
         row("measured CPU", &|process| {
             format!("{:.3}", process.cpu_us_per_command)
         });
+        row("of that, copies", &ProcessProfile::copies);
         row("residual", &|process| {
             format!("{:+.1} %", process.residual_percent)
         });
@@ -139,6 +140,9 @@ pub struct ProcessProfile {
     pub cpu_us_per_command: f64,
     /// How long its threads were ready to run and waited for a CPU, for each command.
     pub wait_us_per_command: f64,
+    /// The part of its CPU time for each command that went into copying memory, over all stages.
+    #[serde(default)]
+    pub copy_us_per_command: Option<f64>,
     /// Its CPU time by stage of the command path.
     pub stages: Vec<StageShare>,
     /// How often it did what costs time however much is done at once. Only a replica counts this.
@@ -150,6 +154,12 @@ pub struct ProcessProfile {
 }
 
 impl ProcessProfile {
+    /// The time for copies as a cell of a table. Earlier releases did not record it.
+    pub fn copies(&self) -> String {
+        self.copy_us_per_command
+            .map_or(String::new(), |us| format!("{us:.3}"))
+    }
+
     pub fn of(&self, stage: Stage) -> Option<&StageShare> {
         self.stages.iter().find(|share| share.stage == stage)
     }

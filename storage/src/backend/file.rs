@@ -77,6 +77,13 @@ impl Backend for FileBackend {
         }
     }
 
+    fn ring_calls(&self) -> u64 {
+        match &self.writer {
+            Writer::Uring(uring) => uring.system_calls,
+            Writer::Blocking(_) => 0,
+        }
+    }
+
     fn retries(&self) -> Retries {
         match &self.writer {
             Writer::Uring(uring) => uring.retries(),

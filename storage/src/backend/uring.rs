@@ -41,6 +41,7 @@ pub struct UringWriter {
     /// Writes waiting before the next attempt.
     resting: usize,
     retries: Retries,
+    pub system_calls: u64,
     #[cfg(test)]
     kernel: tests::Script,
 }
@@ -85,6 +86,7 @@ impl UringWriter {
             refused_since: None,
             resting: 0,
             retries: Retries::default(),
+            system_calls: 0,
             #[cfg(test)]
             kernel: tests::Script::default(),
         };
@@ -158,6 +160,7 @@ impl UringWriter {
         if let Some(code) = self.kernel.enters.pop_front() {
             return Err(io::Error::from_raw_os_error(code));
         }
+        self.system_calls += 1;
         self.ring.submit_and_wait(wait)
     }
 }

@@ -61,6 +61,7 @@ fn table(profile: &Profile) -> Markup {
                         }))
                     }
                     (row("measured CPU", &|process| format!("{:.3}", process.cpu_us_per_command)))
+                    (row("of that, copies", &|process| process.copies()))
                     (row("samples above measured", &|process| format!("{:+.1} %", process.residual_percent)))
                     (row("wait for a CPU", &|process| format!("{:.3}", process.wait_us_per_command)))
                 }
