@@ -438,7 +438,10 @@ impl Replica {
 
     /// Gives up leadership or candidacy.
     fn step_down(&mut self, now: Time, why: LeaderEnd) {
-        if self.leads() {
+        if let Role::Leader(leader) = &self.role {
+            // Its promise passes this on, so that a successor need not fetch what it holds.
+            let chosen = self.slots.commit_index();
+            (self.learner).observe_leader_commit(now, leader.ballot, chosen, chosen);
             self.counters.step_downs += 1;
             self.note_own_end(why);
         }

@@ -51,10 +51,14 @@ impl References {
         }
     }
 
-    /// Only the slots after `commit_index` and up to `last` get recovered values. A chosen one may be of any ballot.
-    pub fn restrict(&mut self, commit_index: Slot, last: Slot) {
+    /// Only the slots after `commit_index` and up to `last` get recovered values. A chosen one may be of any ballot, unless its `leader`
+    /// has `told` so.
+    pub fn restrict(&mut self, commit_index: Slot, last: Slot, (leader, told): (Ballot, Slot)) {
         self.slots
-            .retain(|slot, _| *slot > commit_index && *slot <= last);
+            .retain(|slot, (ballot, _)| match *slot > commit_index {
+                true => *slot <= last,
+                false => *ballot == leader && *slot <= told,
+            });
     }
 
     fn ballot(&self, slot: Slot) -> Option<Ballot> {

@@ -99,7 +99,7 @@ impl Replica {
                 // Too late for the quorum, but it shows what this peer holds, and where its stream has to start.
                 leader.references.on_late_promise(from, &promise);
                 let next = promise.commit_index.next();
-                if next >= self.slots.base() {
+                if next >= self.slots.base() && !leader.streams_to(from) {
                     leader.stream_from(now, from, next);
                 }
             }
@@ -175,7 +175,7 @@ impl Replica {
         self.fetches.clear();
         let commit_index = self.slots.commit_index();
         let last = Slot(commit_index.0 + values.len() as u64);
-        candidate.references.restrict(commit_index, last);
+        (candidate.references).restrict(commit_index, last, self.learner.by_leader());
         if values.last().and_then(VoterChange::decode).is_none() {
             values.push(Value::new());
         }

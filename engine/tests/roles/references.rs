@@ -6,10 +6,13 @@ use synod_engine::message::{
 };
 use synod_engine::metrics;
 use synod_engine::output::Outgoing;
+use synod_engine::replica::Input;
 use synod_engine::wire::{Lane, peer};
 
 use crate::ballot;
-use crate::one::{One, accept, accepted, chosen, config, leading, prepare, promise, to, value};
+use crate::one::{
+    One, accept, accepted, chosen, config, leading, prepare, promise, request, to, value,
+};
 
 fn old() -> Ballot {
     ballot(2, 2)
@@ -198,4 +201,22 @@ fn an_acceptor_writes_the_value_that_is_named_and_no_other() {
         panic!("nothing was accepted")
     };
     assert_eq!(Message::Accept(written), accept(new, 1, 0, value("a")));
+}
+
+#[test]
+fn a_value_that_its_own_leader_has_called_chosen_needs_only_a_reference_and_only_one() {
+    let mut one = holder();
+    one.receive(2, leading(old(), 1));
+    let own = one.at(2_000).stand();
+    let promise = omitting(prefix(old(), 3, 0), promise(own, 0, &[]));
+    assert_eq!(proposals(one.receive(3, promise.clone())), "&&&-");
+    assert_eq!(one.receive(3, promise), []);
+}
+
+#[test]
+fn a_former_leader_passes_on_what_it_has_chosen() {
+    let (mut one, own) = One::established(config(3));
+    one.step(Input::Entry(request(1).into()));
+    let promise = promise_after(one.at(1_000), 9, prefix(own, 2, 0));
+    assert_eq!(promise.omitted, Some(prefix(own, 2, 1)));
 }

@@ -14,6 +14,11 @@ impl Leader {
         }
     }
 
+    pub fn streams_to(&self, replica: ReplicaId) -> bool {
+        let mut peers = self.peers.iter();
+        peers.any(|peer| peer.replica == replica && peer.streaming)
+    }
+
     /// What was sent to a peer may be lost. It gets nothing more until a heartbeat shows where to continue.
     pub fn pause_stream(&mut self, peer: ReplicaId) {
         if let Some(peer) = self.peer_mut(peer) {

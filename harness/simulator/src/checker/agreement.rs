@@ -232,7 +232,6 @@ impl Agreement {
         self.slot(slot)?.chosen
     }
 
-    /// Every slot up to this one was committed by some replica.
     /// Whether this ballot has proposed the value that is chosen.
     pub fn is_chosen_value(&self, slot: Slot, ballot: Ballot) -> bool {
         let history = self.slots.get(slot.0 as usize - 1);
@@ -240,6 +239,7 @@ impl Agreement {
         votes.any(|vote| vote.ballot == ballot && Some(vote.hash) == self.chosen(slot))
     }
 
+    /// Every slot up to this one was committed by some replica.
     pub fn committed_through(&self) -> Slot {
         self.committed
     }
