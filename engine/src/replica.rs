@@ -343,9 +343,9 @@ impl Replica {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// How long this peer may take to answer: an election timeout, or more if its path is long.
-    pub(crate) fn timeout_ns(&self, peer: ReplicaId) -> u64 {
-        self.election.round_trips.timeout_ns(peer, &self.config)
+    /// How long a quorum may take to answer: an election timeout, or more if some paths are long.
+    pub fn timeout_ns(&self) -> u64 {
+        self.election.round_trips.longest_timeout_ns(&self.config)
     }
 
     fn voting_peers(&self) -> ReplicaSet {

@@ -97,11 +97,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         let network = &mut self.network;
         self.queries.answer(now, &self.state, network);
-        let asked = self
-            .replica
-            .leader()
-            .unwrap_or(self.replica.config().replica);
-        let patience_ns = PATIENCE_TIMEOUTS * self.replica.timeout_ns(asked);
+        let patience_ns = PATIENCE_TIMEOUTS * self.replica.timeout_ns();
         self.queries.expire(now, patience_ns, |client, frame| {
             network.reply(client, frame);
         });

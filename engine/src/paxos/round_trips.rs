@@ -27,6 +27,12 @@ impl RoundTrips {
         self.0[usize::from(peer.0)].shortest_ns.min(LONGEST_NS)
     }
 
+    /// That of the farthest voter.
+    pub fn longest_ns(&self, config: &Config) -> u64 {
+        let each = config.voters.iter().map(|voter| self.ns(voter));
+        each.max().unwrap_or(0)
+    }
+
     /// How long this peer may be silent, or take to answer.
     pub fn timeout_ns(&self, peer: ReplicaId, config: &Config) -> u64 {
         let needed_ns = ROUND_TRIPS_IN_TIMEOUT * self.overdue_ns(peer, config);

@@ -139,8 +139,7 @@ impl Replica {
             return;
         };
         if let Some(handover) = leader.handover {
-            let timeout_ns = self.timeout_ns(handover.to);
-            if handover.is_overdue(now, leader.progress_at(), timeout_ns) {
+            if handover.is_overdue(now, leader.progress_at(), self.timeout_ns()) {
                 self.abandon_handover();
             }
         } else if now >= leader.excused_until && self.only_own_disk_hangs(now, leader) {

@@ -10,6 +10,7 @@ use crate::paxos::candidate::{Candidate, Phase1};
 use crate::paxos::election::Candidacy;
 use crate::paxos::leader::Leader;
 
+use super::catch_up::COLD_ROUND_TRIPS;
 use super::{Replica, Role};
 
 impl Replica {
@@ -376,9 +377,10 @@ impl Replica {
         let promised = candidate.promised(self.slots.members());
         let fetching = promised.len() >= usize::from(self.config.quorums.prepare);
         let timers = &self.config.timers;
-        let timeout_ns = self.election.round_trips.longest_timeout_ns(&self.config);
         let hopeless = if fetching {
-            self.learner.behind_ns(now) >= timeout_ns
+            // The first answer has to wait until its link has grown.
+            let cold_ns = COLD_ROUND_TRIPS * self.election.round_trips.longest_ns(&self.config);
+            self.learner.behind_ns(now) >= self.timeout_ns() + cold_ns
         } else if candidate.announced {
             now.since(candidate.since) >= self.election.patience_ns(&self.config)
         } else {

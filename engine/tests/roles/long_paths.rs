@@ -105,3 +105,16 @@ fn a_heartbeat_is_late_after_half_an_election_timeout() {
     });
     assert_eq!(late, [0, 0, 1, 1]);
 }
+
+#[test]
+fn a_fetch_is_not_repeated_while_its_link_still_grows() {
+    for (round_trip, expected) in [((1, 2), 400), ((100, 100), 800)] {
+        let mut one = One::new(config(3));
+        measure(&mut one, 2, round_trip);
+        let repeated = ends_at(&mut one, |one| {
+            one.receive(2, leading(ballot(1, 2), 9));
+            one.count(metrics::FETCHES_SENT) > 1
+        });
+        assert_eq!(repeated, expected);
+    }
+}

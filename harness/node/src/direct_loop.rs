@@ -15,7 +15,7 @@ use synod_engine::seams::Arrival;
 use tokio::sync::oneshot;
 
 use crate::clock::Clock;
-use crate::event_loop::{Node, Opened, RETIRE_MAX, catch_signals};
+use crate::event_loop::{Node, Opened, catch_signals};
 use crate::idle_spin::{IdleSpin, Spinning};
 
 /// A replica whose links need this loop.
@@ -134,7 +134,7 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
                     return Ok(Ending::AtOnce);
                 }
                 self.node.retire(self.clock.now());
-                end_at = Some(Instant::now() + RETIRE_MAX);
+                end_at = Some(Instant::now() + self.node.retire_max());
                 woken.otherwise = true;
             }
         }

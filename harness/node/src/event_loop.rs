@@ -38,6 +38,11 @@ pub trait Node {
     /// The replica is to end soon, and begins to hand over what others need it for.
     fn retire(&mut self, _now: Time) {}
 
+    /// It ends after this time, whether or not it has handed over.
+    fn retire_max(&self) -> Duration {
+        RETIRE_MIN
+    }
+
     /// Whether it may end: it has handed over, or cannot.
     fn has_retired(&self) -> bool {
         true
@@ -65,8 +70,8 @@ pub struct Opened<N, S = Inbox> {
     pub idle_spin: IdleSpin,
 }
 
-/// A replica that is told to end does so after this time, whether or not it has handed over.
-pub const RETIRE_MAX: Duration = Duration::from_secs(1);
+/// A replica that is told to end gets at least this long to hand over.
+pub const RETIRE_MIN: Duration = Duration::from_secs(1);
 
 /// Keeps signals from ending the process that mean something else. One that was asked for once never does so again.
 pub(crate) fn catch_signals() -> anyhow::Result<()> {
@@ -124,7 +129,7 @@ impl<N: Node> EventLoop<N> {
             () = stop => {}
         }
         self.node.retire(self.clock.now());
-        let retired = tokio::time::timeout(RETIRE_MAX, self.turns(true)).await;
+        let retired = tokio::time::timeout(self.node.retire_max(), self.turns(true)).await;
         retired.unwrap_or(Ok(()))
     }
 

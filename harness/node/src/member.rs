@@ -27,7 +27,7 @@ use crate::catch_up_watch::CatchUpWatch;
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
 use crate::directory::{check_values, not_opened};
-use crate::event_loop::{Node, Opened};
+use crate::event_loop::{Node, Opened, RETIRE_MIN};
 use crate::exposition::{self, Scrapes};
 use crate::late_notice::LateNotice;
 use crate::leader_log::LeaderLog;
@@ -279,6 +279,12 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
             Err(TransferRefusal::UnderWay) => self.is_retiring = true,
             Err(why) => tracing::info!("this leader ends without a successor: {why}"),
         }
+    }
+
+    /// What is open has to be chosen, and then the successor has to be elected and established.
+    fn retire_max(&self) -> Duration {
+        Duration::from_nanos(3 * self.driver.replica().timeout_ns())
+            .clamp(RETIRE_MIN, 10 * RETIRE_MIN)
     }
 
     /// A leader stays until clients can be told who leads now.
