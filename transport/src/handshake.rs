@@ -292,6 +292,11 @@ pub async fn accept_client(
 }
 
 impl Local {
+    /// How long a replica waits for the Hello of a peer that it has called. That takes two round trips, where TLS took one.
+    pub fn greeting_max(&self) -> Duration {
+        2 * self.timeout
+    }
+
     pub fn of(config: &TransportConfig) -> Local {
         Local {
             version: config.limits.newest_version(),

@@ -67,8 +67,7 @@ pub struct Limits {
     pub peer_handshakes_max: usize,
     /// The same for all other callers.
     pub stranger_handshakes_max: usize,
-    /// The time limit for TLS, and again for the Hello. Like the engine's timers, it must suit the latency of the
-    /// network.
+    /// The time limit for TLS, and again for the Hello, for which a caller waits twice as long. It must exceed a round trip.
     pub handshake_ms_max: u64,
     /// The same for strangers. A client may have a longer path than there is between replicas.
     pub stranger_handshake_ms_max: u64,

@@ -126,7 +126,7 @@ impl Mesh {
         let connection = self.call(&self.dialling(), peer, address).await?;
         bounded(
             &connection,
-            self.local.timeout,
+            self.local.greeting_max(),
             greet_peer(connection.clone(), self.local, peer),
         )
         .await

@@ -26,7 +26,7 @@ impl Endpoint {
         expect_unexpired(chain, &self.identity.clock())?;
         let timeout = match &connection.stage {
             Stage::Called(permit) => permit.handshake_max(),
-            _ => self.local.timeout,
+            _ => self.local.greeting_max(),
         };
         connection.limit = Some((self.now + timeout, timeout));
         match std::mem::replace(&mut connection.stage, Stage::Closed) {
