@@ -66,6 +66,8 @@ const KEEPING_UP_SHARE: u64 = 8;
 pub struct Candidacy {
     pub promised: Ballot,
     pub commit_index: Slot,
+    /// The last slot of which it has a value.
+    pub last: Slot,
     /// Its disk has records to write and makes no progress, so it could not lead.
     pub disk_stalled: bool,
 }
@@ -394,19 +396,14 @@ impl Election {
             self.look_again_at = now.plus(config.timers.heartbeat_ns);
             return false;
         }
-        if self.attempts == 0 && self.far_behind(now, config, candidacy.commit_index) {
+        if self.attempts == 0 && self.far_behind(now, config, candidacy) {
             // Others could lead sooner, because this replica would have to fetch values first. It still becomes a
             // candidate if nobody else does.
             self.attempts = 1;
-            self.campaign_at = now.plus(config.timers.election_timeout_ns);
+            self.campaign_at = now.plus(self.round_trips.longest_timeout_ns(config));
             return false;
         }
         true
-    }
-
-    fn far_behind(&self, now: Time, config: &Config, commit_index: Slot) -> bool {
-        self.fresh(now, config)
-            .any(|(_, heartbeat)| is_far_behind(commit_index, heartbeat.commit_index, config))
     }
 
     /// Whether a heartbeat is due, because of the time or because the role has changed.

@@ -7,7 +7,7 @@ use crate::ids::{REPLICAS_MAX, ReplicaId};
 use crate::seams::RoundTrip;
 
 /// Shorter round trips limit no transfer, and on a busy machine their differences are mostly noise.
-const NEAR_NS: u64 = 5_000_000;
+pub(crate) const NEAR_NS: u64 = 5_000_000;
 /// No path on which a cluster works is longer.
 const LONGEST_NS: u64 = 10_000_000_000;
 /// A peer is waited for at least so many round trips. Each loss in a row holds up its heartbeats for about one.

@@ -22,6 +22,7 @@ impl Replica {
         let candidacy = Candidacy {
             promised: self.acceptor.promised(),
             commit_index: self.slots.commit_index(),
+            last: self.slots.last(),
             disk_stalled: self.disk_is_stalled(now),
         };
         if self.election.should_campaign(now, &self.config, candidacy) {

@@ -43,6 +43,7 @@ fn candidacy() -> Candidacy {
     Candidacy {
         promised: Ballot::ZERO,
         commit_index: Slot::ZERO,
+        last: Slot::ZERO,
         disk_stalled: false,
     }
 }

@@ -118,3 +118,20 @@ fn a_fetch_is_not_repeated_while_its_link_still_grows() {
         assert_eq!(repeated, expected);
     }
 }
+
+#[test]
+fn a_replica_that_would_have_to_fetch_from_afar_lets_the_others_stand_first() {
+    for (round_trip, commit_index, expected) in
+        [((1, 2), 1, 0), ((80, 80), 0, 0), ((80, 80), 1, 300)]
+    {
+        let mut one = One::new(config(3));
+        measure(&mut one, 2, round_trip);
+        let searching = heartbeat(ballot(1, 3), HeartbeatRole::Leaderless, commit_index);
+        one.receive(2, searching.clone());
+        let stood = ends_at(&mut one, |one| {
+            one.receive(2, searching.clone());
+            one.count(metrics::ELECTIONS) > 0
+        });
+        assert_eq!(stood, expected);
+    }
+}

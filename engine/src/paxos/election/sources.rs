@@ -1,9 +1,10 @@
 //! Whom a replica asks for what it lacks. A near peer is preferred, and then one that does not lead, since the leader has other work.
 
-use super::Election;
+use super::{Candidacy, Election, is_far_behind};
 use crate::config::Config;
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::HeartbeatRole;
+use crate::paxos::round_trips::NEAR_NS;
 
 impl Election {
     /// The highest slot that any replica heard reports as chosen.
@@ -11,6 +12,20 @@ impl Election {
         let heard = self.fresh(now, config);
         let held = heard.map(|(_, heartbeat)| heartbeat.commit_index);
         held.max().unwrap_or(Slot::ZERO)
+    }
+
+    /// Whether this replica would have to fetch for long before it could lead: many slots, or any that only far peers have.
+    pub(super) fn far_behind(&self, now: Time, config: &Config, own: Candidacy) -> bool {
+        let chosen_within = |limit_ns| {
+            let peers = self.present(now, config);
+            let within = peers.filter(|(peer, _)| self.round_trips.ns(*peer) <= limit_ns);
+            within
+                .map(|(_, heartbeat)| heartbeat.commit_index)
+                .fold(own.last, Slot::max)
+        };
+        let highest = self.highest_commit_index(now, config);
+        chosen_within(u64::MAX) > chosen_within(NEAR_NS)
+            || is_far_behind(own.commit_index, highest, config)
     }
 
     /// A replica that holds chosen slots above `commit_index`, preferably all of them up to `through`.
