@@ -39,6 +39,8 @@ const JUMP_NS_MIN: u64 = SPARE_NS / 4;
 pub struct Flow {
     latency: ShortestLatency,
     headroom: Headroom,
+    /// So much may be under way whatever was measured, because the window of the link below is still growing.
+    pub(crate) ramp_bytes: usize,
     jump: Jump,
     /// When a jump last had the path drained, and the length that it suggested.
     drained_for: (Time, u64),
@@ -63,6 +65,7 @@ impl Default for Flow {
         Flow {
             latency: ShortestLatency::default(),
             headroom: Headroom::default(),
+            ramp_bytes: 0,
             jump: Jump::default(),
             drained_for: (Time(0), 0),
             rates: [None; 2],
@@ -186,8 +189,13 @@ impl Flow {
 
     /// With how many bytes under way the path is busy, as far as that is known.
     pub fn needed_bytes(&self) -> usize {
-        let shown = usize::try_from(self.headroom.bytes()).unwrap_or(usize::MAX);
+        let shown = self.shown_bytes();
         self.bytes_within(self.horizon_ns()).unwrap_or(shown)
+    }
+
+    fn shown_bytes(&self) -> usize {
+        let headroom = usize::try_from(self.headroom.bytes()).unwrap_or(usize::MAX);
+        headroom.max(self.ramp_bytes)
     }
 
     /// Whether the limit was ever reached for long enough to measure a rate.
@@ -199,7 +207,7 @@ impl Flow {
     pub fn bytes_within(&self, time_ns: u64) -> Option<usize> {
         let rate = self.rates[0].max(self.rates[1])?;
         let measured = rate as f64 / 1e9;
-        let shown = self.headroom.bytes() as f64 / self.horizon_ns() as f64;
+        let shown = self.shown_bytes() as f64 / self.horizon_ns() as f64;
         Some((measured.max(shown) * time_ns as f64) as usize)
     }
 

@@ -158,7 +158,7 @@ impl Replica {
             Input::HandOver(to) => self.begin_handover(now, to),
             Input::PeerGone(peer) => self.on_peer_gone(now, peer, out),
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
-            Input::RoundTrip { peer, round_trip } => self.on_round_trip(peer, round_trip),
+            Input::RoundTrip { peer, round_trip } => self.on_round_trip(now, peer, round_trip),
             Input::Unsent { peer, bytes } => self.on_unsent(peer, bytes),
             Input::Paused { gap_ns } => self.on_pause(now, gap_ns),
             Input::Deadline => self.on_deadline(now, out),
@@ -180,10 +180,10 @@ impl Replica {
         }
     }
 
-    fn on_round_trip(&mut self, peer: ReplicaId, round_trip: RoundTrip) {
+    fn on_round_trip(&mut self, now: Time, peer: ReplicaId, round_trip: RoundTrip) {
         self.election.round_trips.set(peer, round_trip);
         if let Role::Leader(leader) = &mut self.role {
-            leader.follow_round_trips(&self.election.round_trips);
+            leader.follow_round_trips(now, &self.election.round_trips, &self.config);
         }
     }
 

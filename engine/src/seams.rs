@@ -241,13 +241,15 @@ pub trait Network {
     fn report_metrics(&self, report: &mut Report<'_>);
 }
 
-/// How long a packet and its acknowledgement take, in nanoseconds.
+/// The way of a packet to a peer and of its acknowledgement back. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoundTrip {
     /// The length of the path without its queues.
     pub shortest_ns: u64,
     /// What is rarely exceeded at present: the mean and four times the mean deviation, as in RFC 6298.
     pub overdue_ns: u64,
+    /// The bytes that congestion control allows in one round trip, or zero if that is not known.
+    pub window_bytes: usize,
 }
 
 impl RoundTrip {
@@ -256,6 +258,7 @@ impl RoundTrip {
         RoundTrip {
             shortest_ns: time_ns,
             overdue_ns: time_ns,
+            window_bytes: 0,
         }
     }
 }

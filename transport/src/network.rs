@@ -171,6 +171,7 @@ impl Network for QuicNetwork {
         Some(RoundTrip {
             shortest_ns: path.min_rtt.as_nanos() as u64,
             overdue_ns: overdue.as_nanos() as u64,
+            window_bytes: path.cwnd as usize,
         })
     }
 

@@ -3,6 +3,7 @@
 mod lag;
 mod patience;
 mod peer;
+mod ramp;
 mod slowdown;
 mod streams;
 
@@ -218,10 +219,16 @@ impl Leader {
         }
     }
 
-    pub fn follow_round_trips(&mut self, round_trips: &RoundTrips) {
+    pub fn follow_round_trips(&mut self, now: Time, round_trips: &RoundTrips, config: &Config) {
         for peer in &mut self.peers {
             peer.round_trip_ns = round_trips.ns(peer.replica);
+            peer.flow.ramp_bytes = peer.ramp.observe(now, round_trips.get(peer.replica));
         }
+        // Values are chosen at the pace of the farthest link that a quorum needs.
+        let mut streams: Vec<&Peer> = self.peers.iter().filter(|peer| peer.streaming).collect();
+        streams.sort_by_key(|peer| peer.round_trip_ns);
+        streams.truncate(usize::from(config.quorums.accept) - 1);
+        self.flow.ramp_bytes = streams.last().map_or(0, |peer| peer.flow.ramp_bytes);
     }
 
     fn window_bytes(&self, config: &Config) -> usize {

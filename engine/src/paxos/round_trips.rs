@@ -1,6 +1,6 @@
 //! How far away the peers are. See docs/decisions/67-uneven-clusters.md and 70-patience.md.
 //!
-//! Nothing about safety depends on this. It only decides whom to ask, how long to wait, and who wins a tie.
+//! Nothing about safety depends on this. It only decides whom to ask, how long to wait, how much to send, and who wins a tie.
 
 use crate::config::Config;
 use crate::ids::{REPLICAS_MAX, ReplicaId};
@@ -22,9 +22,13 @@ impl RoundTrips {
         self.0[usize::from(peer.0)] = round_trip;
     }
 
+    pub fn get(&self, peer: ReplicaId) -> RoundTrip {
+        self.0[usize::from(peer.0)]
+    }
+
     /// The shortest one.
     pub fn ns(&self, peer: ReplicaId) -> u64 {
-        self.0[usize::from(peer.0)].shortest_ns.min(LONGEST_NS)
+        self.get(peer).shortest_ns.min(LONGEST_NS)
     }
 
     /// That of the farthest voter.
@@ -58,7 +62,7 @@ impl RoundTrips {
     /// A pause of either process is measured as a round trip, and stays in the estimate if the peer then dies. So this has a limit.
     fn overdue_ns(&self, peer: ReplicaId, config: &Config) -> u64 {
         let credible_ns = 2 * self.ns(peer) + config.timers.election_timeout_ns;
-        self.0[usize::from(peer.0)].overdue_ns.min(credible_ns)
+        self.get(peer).overdue_ns.min(credible_ns)
     }
 
     /// Whether this peer is not much farther away than the nearest of `all`.

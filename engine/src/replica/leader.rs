@@ -190,7 +190,7 @@ impl Replica {
                 leader.stream_from(now, replica, commit_index.next());
             }
         }
-        leader.follow_round_trips(&self.election.round_trips);
+        leader.follow_round_trips(now, &self.election.round_trips, &self.config);
         leader.slowdown.best_bytes_per_s = std::mem::take(&mut self.preference.best_bytes_per_s);
         leader.recovered = values.into();
         leader.references = candidate.references;

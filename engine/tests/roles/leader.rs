@@ -458,7 +458,7 @@ fn no_value_is_believed_to_take_less_than_a_round_trip() {
     let (config, mut round_trips) = (config(), RoundTrips::default());
     let mut leader = leader(&config);
     round_trips.set(TWO, RoundTrip::steady(80 * MS));
-    leader.follow_round_trips(&round_trips);
+    leader.follow_round_trips(Time(0), &round_trips, &config);
     let (slot, _) = leader.propose(Time(0), 10, &config);
     leader.on_accepted(Time(MS), TWO, slot, &config);
     assert_eq!(leader.latency_ns(TWO), 80 * MS);

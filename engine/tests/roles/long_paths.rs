@@ -7,12 +7,13 @@ use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
 
 use crate::ballot;
-use crate::one::{MS, One, config, heartbeat, leading};
+use crate::one::{MS, One, config, heartbeat, leading, request};
 
 fn measure(one: &mut One, peer: u8, (shortest_ms, overdue_ms): (u64, u64)) {
     let round_trip = RoundTrip {
         shortest_ns: shortest_ms * MS,
         overdue_ns: overdue_ms * MS,
+        window_bytes: 0,
     };
     let peer = ReplicaId(peer);
     one.step(Input::RoundTrip { peer, round_trip });
@@ -47,7 +48,7 @@ fn a_silent_leader_is_given_up_by_the_round_trips_of_its_own_path() {
         if is_gone {
             one.step(Input::PeerGone(ReplicaId(2)));
         }
-        let lost = ends_at(&mut one, |one| one.role() == HeartbeatRole::Leaderless);
+        let lost = ends_at(&mut one, |one| one.role() != HeartbeatRole::Follower);
         assert_eq!(lost, expected, "{peer} {round_trip:?} {is_gone}");
     }
 }
@@ -133,5 +134,20 @@ fn a_replica_that_would_have_to_fetch_from_afar_lets_the_others_stand_first() {
             one.count(metrics::ELECTIONS) > 0
         });
         assert_eq!(stood, expected);
+    }
+}
+
+#[test]
+fn a_new_leader_stays_ahead_of_a_link_that_grows() {
+    for (window_bytes, expected) in [(0, 1), (900_000, 5)] {
+        let (mut one, _) = One::established(config(3));
+        let (peer, steady) = (ReplicaId(2), RoundTrip::steady(80 * MS));
+        let round_trip = RoundTrip {
+            window_bytes,
+            ..steady
+        };
+        one.step(Input::RoundTrip { peer, round_trip });
+        let sent = (0..9).flat_map(|_| one.step(Input::Entry(request(200_000).into())));
+        assert_eq!(sent.filter(|sent| sent.to.contains(peer)).count(), expected);
     }
 }

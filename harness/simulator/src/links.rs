@@ -220,6 +220,7 @@ impl Links {
             paths.round_trips[usize::from(to.0)] = Some(RoundTrip {
                 shortest_ns,
                 overdue_ns: 2 * shortest_ns + queue_ns,
+                window_bytes: 0,
             });
             let link = self.link(from, to);
             while let Some(&(until, bytes)) = link.unsent.front()

@@ -354,12 +354,14 @@ impl Connection {
         Some(Duration::from_nanos(round_trip.min()))
     }
 
-    /// The same, with the time after which an acknowledgement is overdue.
-    pub fn round_trip_range(&self) -> Option<RoundTrip> {
-        let round_trip = &self.established.as_ref()?.recovery.round_trip;
+    /// The same, with the rest of what the engine is told of the path.
+    pub fn path_estimate(&self) -> Option<RoundTrip> {
+        let recovery = &self.established.as_ref()?.recovery;
+        let round_trip = &recovery.round_trip;
         Some(RoundTrip {
             shortest_ns: round_trip.min(),
             overdue_ns: round_trip.timeout(),
+            window_bytes: recovery.window() as usize,
         })
     }
 

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use super::lag::Lag;
 use super::patience::Patience;
+use super::ramp::Ramp;
 use crate::config::Config;
 use crate::flow::Flow;
 use crate::ids::{ReplicaId, Slot, Time};
@@ -29,6 +30,7 @@ pub struct Peer {
     unacknowledged: VecDeque<Sent>,
     unacknowledged_bytes: usize,
     pub flow: Flow,
+    pub ramp: Ramp,
     /// That of the network, or zero.
     pub round_trip_ns: u64,
     pub patience: Patience,

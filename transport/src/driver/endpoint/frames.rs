@@ -38,7 +38,7 @@ impl Endpoint {
     /// The round trip to a connected peer.
     pub fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
         let connection = self.connections.get(self.links.connection(peer)?)?;
-        connection.quic.round_trip_range()
+        connection.quic.path_estimate()
     }
 
     /// How much of the Data lane has not left for a connected peer.
