@@ -115,7 +115,8 @@ pub struct Limits {
     pub window_slots_max: u64,
     /// Bytes of values in flight.
     pub window_bytes_max: usize,
-    /// Bytes of values sent to one peer but not yet acknowledged.
+    /// Bytes of values sent to one peer but not yet acknowledged. A far peer needs several windows, since a nearer quorum keeps
+    /// choosing while they travel. A near one gets at most 4 MiB.
     pub peer_bytes_max: usize,
     /// A candidate with fewer bytes of open values does without [references](crate::paxos::references).
     pub reference_bytes_min: usize,
@@ -319,7 +320,8 @@ impl Default for Limits {
         Limits {
             window_slots_max: 256,
             window_bytes_max: 4 * MIB,
-            peer_bytes_max: 4 * MIB,
+            // With one batch more, that fits into the queue of a link and into what may wait for a disk.
+            peer_bytes_max: 12 * MIB,
             reference_bytes_min: KIB,
             unsynced_bytes_max: UNSYNCED_BYTES_MAX,
             batch_bytes_max: MIB,

@@ -25,21 +25,20 @@ use crate::ticket_stock::TicketStock;
 use crate::tls;
 use crate::version::{Role, Version};
 
-/// Maximum unread bytes of one stream. Larger windows were slower on loopback, because the data no longer fits into
-/// the caches.
-const STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
-/// Maximum unread bytes of one connection. Even if Data and Bulk are full, there is some left for Control.
-const CONNECTION_WINDOW_BYTES: u32 = 2 * STREAM_WINDOW_BYTES + 2 * 1024 * 1024;
-/// Maximum unacknowledged bytes kept for retransmission, over all lanes. This is as much as the other side may leave
-/// unread, so that Control can be written while Data and Bulk wait for acknowledgements.
-const SEND_WINDOW_BYTES: u64 = CONNECTION_WINDOW_BYTES as u64;
-/// Memory that QUIC may use for the connection of one peer, in both directions.
-pub const CONNECTION_BYTES_MAX: usize = 2 * CONNECTION_WINDOW_BYTES as usize;
+/// Maximum unread bytes of one lane. A leader only sends that much to a far peer.
+const LANE_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
+/// The same behind quinn's tasks. They end a connection whose stream has 1,024 gaps, as a larger window could after a full queue.
+const QUINN_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// Maximum unread bytes of the connection of a peer, and unacknowledged ones that are kept for retransmission. Even if Data and Bulk
+/// are full, there is some left for Control.
+const PEER_WINDOW_BYTES: u32 = 2 * LANE_WINDOW_BYTES + 2 * 1024 * 1024;
+/// Memory that QUIC may use for the connection of one peer, in both directions. Pieces that came early may take twice their length.
+pub const CONNECTION_BYTES_MAX: usize = 3 * PEER_WINDOW_BYTES as usize;
 /// Maximum unread or unacknowledged bytes in each direction while the other side is unknown: enough for a Hello.
 const STRANGER_WINDOW_BYTES: u32 = 16 * 1024;
 /// The same for a client, as long as there are few of them. All clients together may use a large part of the memory
-/// budget.
-pub const CLIENT_WINDOW_BYTES_MAX: usize = STREAM_WINDOW_BYTES as usize;
+/// budget, and larger windows were slower on loopback, because the data no longer fits into the caches.
+pub const CLIENT_WINDOW_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The minimum for a client, however many there are.
 pub const CLIENT_WINDOW_BYTES_MIN: usize = 64 * 1024;
 
@@ -230,13 +229,14 @@ fn settings(role: Role, discovery: Discovery, clients: usize) -> Settings {
         ack_packets: u64::from(ack_packets),
         ack_delay,
         keep_alive: None,
-        send_window: SEND_WINDOW_BYTES,
+        send_window: window_bytes(role).into(),
     }
 }
 
 /// Quinn announces the limits, and must not attempt anything that needs the keys which it does not get.
 fn for_handshake(mut transport: QuicConfig) -> Arc<QuicConfig> {
     transport
+        .stream_receive_window(VarInt::from_u32(LANE_WINDOW_BYTES))
         .mtu_discovery_config(None)
         .keep_alive_interval(None)
         .ack_frequency_config(None);
@@ -295,8 +295,8 @@ fn stranger_config(caller: Role, discovery: Discovery) -> QuicConfig {
 /// Gives an accepted connection the streams and windows of a peer, once a certificate has proved that it is one.
 pub fn open_to_peer(connection: &Connection) {
     connection.set_max_concurrent_uni_streams(VarInt::from_u32(UNI_STREAMS_MAX));
-    connection.set_receive_window(VarInt::from_u32(CONNECTION_WINDOW_BYTES));
-    connection.set_send_window(SEND_WINDOW_BYTES);
+    connection.set_receive_window(VarInt::from_u32(PEER_WINDOW_BYTES));
+    connection.set_send_window(PEER_WINDOW_BYTES.into());
 }
 
 /// The same for a client, which has already opened its only stream.
@@ -308,7 +308,7 @@ pub fn open_to_client(connection: &Connection, bytes: usize) {
 
 /// [`open_to_peer`] for a connection without tasks.
 pub fn open_state_to_peer(connection: &mut quic::Connection) {
-    connection.widen(UNI_STREAMS_MAX, CONNECTION_WINDOW_BYTES);
+    connection.widen(UNI_STREAMS_MAX, PEER_WINDOW_BYTES);
     connection.set_ack_frequency(PEER_ACK_PACKETS.into(), ANSWERED_ACK_DELAY);
 }
 
@@ -367,6 +367,14 @@ fn suited(role: Role, discovery: Discovery) -> Discovery {
     }
 }
 
+/// That of the whole connection, in each direction.
+fn window_bytes(role: Role) -> u32 {
+    match role {
+        Role::Peer => PEER_WINDOW_BYTES,
+        Role::Client => CLIENT_WINDOW_BYTES_MAX as u32,
+    }
+}
+
 fn idle(timeout: Duration) -> IdleTimeout {
     IdleTimeout::try_from(timeout).expect("seconds fit a QUIC integer")
 }
@@ -403,9 +411,9 @@ fn quic_config(role: Role, discovery: Discovery) -> QuicConfig {
     config
         .max_concurrent_uni_streams(VarInt::from_u32(uni_streams_max))
         .max_concurrent_bidi_streams(VarInt::from_u32(0))
-        .stream_receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES))
-        .receive_window(VarInt::from_u32(CONNECTION_WINDOW_BYTES))
-        .send_window(SEND_WINDOW_BYTES)
+        .stream_receive_window(VarInt::from_u32(QUINN_STREAM_WINDOW_BYTES))
+        .receive_window(VarInt::from_u32(window_bytes(role)))
+        .send_window(window_bytes(role).into())
         // Otherwise QUIC finishes what it has begun to send, whatever its priority, and heartbeats wait behind values.
         .send_fairness(true)
         .initial_rtt(INITIAL_RTT)

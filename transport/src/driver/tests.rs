@@ -214,10 +214,14 @@ fn a_link_may_send_after_frames_that_had_to_wait_were_read() {
 
 #[test]
 fn frames_that_have_arrived_are_not_counted_as_lost_with_their_link() {
-    let (mut world, sent) = (World::new(2, 13), 300);
+    let (mut world, sent) = (World::new(2, 13), 600);
     world.run(SECOND, false);
-    for _ in 0..sent {
+    for nth in 0..sent {
         world.send_frame(0, 1, Lane::Data, 40_000);
+        if nth == sent / 2 {
+            // QUIC takes these, so that the queue has room for the rest.
+            world.run(world.path.delay, false);
+        }
     }
     while world.arrived() < 50 {
         world.run(world.path.delay, false);

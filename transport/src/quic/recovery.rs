@@ -29,7 +29,7 @@ const PERSISTENT_TIMEOUTS: u64 = 3;
 const PROBES: u8 = 2;
 /// The timeout doubles so many times at most.
 const DOUBLINGS_MAX: u32 = 16;
-/// No more packets wait for their acknowledgement, apart from probes. The largest window has fewer, unless they are short.
+/// No more packets wait for their acknowledgement, apart from probes. The window of a lane has fewer, unless they are short.
 const SENT_MAX: u64 = 16_384;
 /// A smaller window has a packet for each so many bytes, since the memory budget of a client goes by its window.
 const WINDOW_BYTES_PER_PACKET: u64 = 256;

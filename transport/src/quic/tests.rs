@@ -82,9 +82,13 @@ fn both_ciphers_are_agreed_on_with_quinn_as_with_ourselves() {
 fn a_sender_stops_at_its_credit_and_gets_more_even_if_that_is_lost_at_first() {
     for makes in PAIRINGS {
         let mut pair = Pair::linked(makes, 2, CALM);
+        let credit = match makes[CALLER] {
+            Make::Ours => 16 << 20,
+            Make::Quinn => 4 << 20,
+        };
         let (id, mut rest) = (
             pair.ends[CALLED].open(Dir::Uni),
-            Bytes::from(vec![7; 5 << 20]),
+            Bytes::from(vec![7; credit + (1 << 20)]),
         );
         for _ in 0..100 {
             pair.ends[CALLED].write(id.unwrap(), &mut rest);
@@ -99,7 +103,7 @@ fn a_sender_stops_at_its_credit_and_gets_more_even_if_that_is_lost_at_first() {
         pair.run_until(|pair| {
             pair.ends[CALLED].write(id.unwrap(), &mut rest);
             pair.ends[CALLER].read(input, &mut read);
-            read.len() == 5 << 20
+            read.len() == credit + (1 << 20)
         });
     }
 }

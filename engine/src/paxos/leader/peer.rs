@@ -8,12 +8,15 @@ use super::ramp::Ramp;
 use crate::config::Config;
 use crate::flow::Flow;
 use crate::ids::{ReplicaId, Slot, Time};
+use crate::paxos::round_trips::NEAR_NS;
 use crate::paxos::thrift::Thrift;
 
 /// More than the frames of one slot add to its value.
 const FRAMING_BYTES: usize = 128;
 /// So much that is of no use may wait for a link. It is soon gone.
 const STALE_BYTES_MAX: usize = 32 << 10;
+/// More for a near peer would only wait for its disk, and leave the caches meanwhile.
+const NEAR_BYTES_MAX: usize = 4 << 20;
 
 /// What was sent to one peer.
 #[derive(Clone, Debug, Default)]
@@ -76,7 +79,10 @@ impl Peer {
     }
 
     pub fn is_full(&self, config: &Config) -> bool {
-        let bytes_max = config.limits.peer_bytes_max;
+        let bytes_max = match self.round_trip_ns > NEAR_NS {
+            true => config.limits.peer_bytes_max,
+            false => config.limits.peer_bytes_max.min(NEAR_BYTES_MAX),
+        };
         !self.flow.has_room(self.unacknowledged_bytes, bytes_max)
     }
 
@@ -129,5 +135,27 @@ impl Peer {
         self.unacknowledged.clear();
         self.unacknowledged_bytes = 0;
         self.stuck_since = now;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_far_peer_gets_more_than_the_window_of_the_leader() {
+        let config = Config::new(ReplicaId(1), 3, 0);
+        let mebibytes = [NEAR_NS, NEAR_NS + 1].map(|round_trip_ns| {
+            let mut peer = Peer {
+                round_trip_ns,
+                ..Peer::default()
+            };
+            peer.flow.ramp_bytes = 1 << 30;
+            while peer.has_room(&config) {
+                peer.sent(peer.next, 1 << 20, Time(0));
+            }
+            peer.next.0
+        });
+        assert_eq!(mebibytes, [4, 12]);
     }
 }

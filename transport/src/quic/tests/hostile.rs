@@ -45,7 +45,7 @@ fn a_broken_rule_ends_the_connection_and_both_sides_know_which() {
         (&[0x02, 1 << 20, 0, 0, 0], Code::PROTOCOL_VIOLATION),
         (&[0x1e], Code::PROTOCOL_VIOLATION),
         (&[0x06, 0, 1, 7], Code::PROTOCOL_VIOLATION),
-        (&[0x0e, 2, 4 << 20, 1, 7], Code::FLOW_CONTROL_ERROR),
+        (&[0x0e, 2, 16 << 20, 1, 7], Code::FLOW_CONTROL_ERROR),
         (&[0x0e, 4, 0, 1, 7], Code::STREAM_LIMIT_ERROR),
         (&[0x0e, 14, 0, 1, 7], Code::STREAM_LIMIT_ERROR),
         (&[0x0e, 3, 0, 1, 7], Code::STREAM_STATE_ERROR),
@@ -76,19 +76,19 @@ fn a_stranger_has_room_for_a_hello_and_no_more() {
 }
 
 /// The window of a client among many, and that of a link.
-const WINDOWS: [u32; 2] = [64 << 10, 10 << 20];
+const WINDOWS: [u32; 2] = [64 << 10, 34 << 20];
 
 #[test]
 fn the_gaps_of_a_stream_are_limited() {
     let refused = WINDOWS.map(|window| {
         let mut pair = Pair::linked(OURS, 3, CALM);
         pair.ends[CALLED].ours().widen(3, window);
-        (1..10_000).find(|nth| {
+        (1..20_000).find(|nth| {
             say(&mut pair, &[0x0e, 2, 2 * nth, 1, 7]);
             pair.ends[CALLED].lost.is_some()
         })
     });
-    assert_eq!(refused, [Some(513), Some(4_097)]);
+    assert_eq!(refused, [Some(513), Some(16_385)]);
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn a_caller_that_acknowledges_only_half_of_the_probes_is_given_up() {
 fn credit_that_comes_byte_by_byte_is_not_used_so() {
     let mut pair = Pair::linked(OURS, 10, CALM);
     let id = pair.ends[CALLED].open(Dir::Uni).unwrap();
-    let mut rest = Bytes::from(vec![7; 5 << 20]);
+    let mut rest = Bytes::from(vec![7; 17 << 20]);
     let credit = pair.ends[CALLED].ours().write(id, &mut rest) as u64;
     let pieces = (1..=2_048).filter(|more| {
         say(&mut pair, &[0x11, id.into(), credit + more]);
