@@ -30,7 +30,7 @@ from paths import paths
 from reference import reference
 from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, steady, steady_lingering
-from uneven import partial_failures, uneven
+from uneven import far_failover, partial_failures, uneven
 
 TLS = ("raft-rs", "tls")
 # The key-value store, whose values have 100 bytes.
@@ -177,6 +177,7 @@ def narrow(runs):
         "goodput / capacity": at_least(0.9, throughput(result) * payload / (10e6 / 8)),
         "p99 of admitted, s": at_most(1, p99(result) / 1e6),
         "resent bytes, %": at_most(1, 100 * resent),
+        "heartbeats after 150 ms of silence": at_most(0, counters["heartbeats_late"]),
     }
 
 
@@ -323,6 +324,7 @@ ROWS = [
     ("paths", "reordering, short queues, losses and bursts", 20, paths),
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
     ("partial", "links that become narrow, and a deaf leader", 5, partial_failures),
+    ("far-failover", "the leader dies, on long paths", 6, far_failover),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
 

@@ -39,12 +39,24 @@ def partial_failures(runs):
     return during_faults(runs, cases)
 
 
+def far_failover(runs):
+    """The leader dies while its window is full. A network gets timers that suit it, but a delay that comes as a fault meets the defaults."""
+    full, cases = ["--payload", 1024, "--outstanding", 4096], []
+    for round_trip in (20, 80):
+        file = runs.arguments.out / f"{round_trip}-ms.toml"
+        file.write_text(f"all = {{ delay_ms = {round_trip // 2} }}\n")
+        cases.append((f"{round_trip} ms", [*full, "--network", file], "kill leader at 2s for 4s", 6))
+    cases.append(("five regions", [*full, "--network", "5-region", "--replicas", 5], "kill leader at 4s for 6s", 10))
+    cases.append(("600 ms, default timers", ["--rate", 200, "--fault", "delay 300ms at 0s for 14s"], "kill leader at 6s", 14))
+    return during_faults(runs, cases)
+
+
 def during_faults(runs, cases):
     """Each case has a name, the load, the fault, and the seconds."""
     figures, before = {}, len(runs.failures)
     for name, load, fault, seconds in cases:
         (results,) = runs.several([*load, "--segment-mib", 64, "--fault", fault], seconds=seconds, warmup=1)
-        figures[f"{name}: gap, ms"] = summary(result["faults"][0].get("gap_ms") or 0 for result in results)
+        figures[f"{name}: gap, ms"] = summary(result["faults"][-1].get("gap_ms") or 0 for result in results)
         figures[f"{name}: commands/s"] = summary(round(throughput(result)) for result in results)
         figures[f"{name}: p50, ms"] = summary(p50(result) / 1000 for result in results)
     # A rate that was not held during a fault shows in the figures.
