@@ -60,14 +60,14 @@ fn a_new_leader_crashes_while_it_takes_over() {
         crashing: ReplicaSet(0b0100),
         ..CRASH
     };
-    explore(&scope, 2_500_000);
+    explore(&scope, 800_000);
 }
 
 #[test]
 fn an_acceptor_crashes_while_the_leader_changes() {
-    let states = explore(&ACCEPTOR_CRASHES, 6_000_000).states;
+    let states = explore(&ACCEPTOR_CRASHES, 1_800_000).states;
     assert!(
-        states < 8_000_000,
+        states < 4_000_000,
         "{states} states take too long; if a new field makes no difference, leave it out in model/fingerprint.rs"
     );
 }
@@ -80,7 +80,7 @@ fn followers_fetch_what_they_miss_from_the_wal() {
         evicts: true,
         ..HANDOVER
     };
-    explore(&scope, 600_000);
+    explore(&scope, 470_000);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn values_are_recovered_by_reference() {
         references: true,
         ..HANDOVER
     };
-    explore(&scope, 100_000);
+    explore(&scope, 1_000_000);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn two_proposers_stand_in_an_empty_cluster() {
         requests: 0,
         ..HANDOVER
     };
-    explore(&scope, 780_000);
+    explore(&scope, 300_000);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn the_same_scope_is_explored_the_same_way_twice() {
         requests: 0,
         ..CRASH
     };
-    let (one, two) = (explore(&scope, 80_000), explore(&scope, 80_000));
+    let (one, two) = (explore(&scope, 55_000), explore(&scope, 55_000));
     assert_eq!(
         (one.states, one.transitions, one.depth),
         (two.states, two.transitions, two.depth)

@@ -11,7 +11,7 @@
 //!   of the cache: a history has a few hundred bytes, far below any of these;
 //! - the throttle, which only delays batches, and the rate of slots, which only excuses a lag of hundreds;
 //! - how long a peer has lagged or values have waited, which matters only after a dozen heartbeats;
-//! - whether a gap was reported, since the report is lost and the network repeats every Accept anyway;
+//! - whether a gap was reported, where the report is lost and the network repeats every Accept anyway;
 //! - record numbers, but for their distance from what is durable;
 //! - the highest round seen, in a replica that never stands;
 //! - the ballots of recovered values, in a scope without references;
@@ -129,6 +129,7 @@ fn paused(text: &str) -> ReplicaSet {
 /// Which parts of the debug text stay.
 struct Cut {
     rounds: bool,
+    resends: bool,
     references: bool,
     learns: bool,
     heard: bool,
@@ -153,6 +154,7 @@ impl Cut {
         let leader_told_nothing = ballot(leader) <= promised && number(told) <= chosen.0;
         Cut {
             rounds: node.stands() > 0,
+            resends: scope.resends,
             references: scope.references,
             learns,
             // Whom to fetch from depends on what was heard.
@@ -194,13 +196,14 @@ impl Cut {
         let (name, after) = rest.split_at(rest.bytes().take_while(is_in_name).count());
         after.starts_with(": ")
             && match name {
-                "config" | "counters" | "election" | "gap" | "held" | "leadership" => true,
+                "config" | "counters" | "election" | "held" | "leadership" => true,
                 "announced" | "succession" | "latency" | "keeps_up" | "own" => true,
                 "unacknowledged" | "unacknowledged_bytes" => true,
                 "appended_bytes" | "due_at_bytes" | "gathering" | "throttle" => true,
                 "jump" | "drained_for" | "was_full_before" | "slot_rate" => true,
                 "silent_since" | "silence_ns" | "repeated_at" | "lag" | "slowdown" => true,
                 "round_seen" => !self.rounds,
+                "gap" => !self.resends,
                 "references" => !self.references,
                 "known" | "behind_since" => !self.learns,
                 "by_leader" => self.leader_told_nothing && !self.references,

@@ -268,7 +268,8 @@ impl Universe {
                     ..heartbeat
                 }))
             }
-            Message::Heartbeat(_) | Message::Missing(_) => None,
+            Message::Heartbeat(_) => None,
+            Message::Missing(_) => self.scope.resends.then_some(message),
             Message::Reject(_) => self.scope.rejects.then_some(message),
             Message::Prepare(_)
             | Message::Promise(_)
