@@ -151,3 +151,14 @@ fn a_new_leader_stays_ahead_of_a_link_that_grows() {
         assert_eq!(sent.filter(|sent| sent.to.contains(peer)).count(), expected);
     }
 }
+
+#[test]
+fn a_peer_that_was_never_measured_is_not_near() {
+    let rounds = [(0, 0), (1, 1)].map(|round_trip| {
+        let mut one = One::new(config(3));
+        measure(&mut one, 2, round_trip);
+        measure(&mut one, 3, (80, 80));
+        one.stand().round
+    });
+    assert_eq!(rounds, [1, 2]);
+}

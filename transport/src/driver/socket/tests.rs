@@ -344,3 +344,36 @@ fn a_ring_finds_without_a_system_call_that_nothing_has_happened() {
         assert!(look(&mut socket));
     });
 }
+
+#[test]
+fn an_event_that_a_ring_has_already_seen_ends_its_sleep() {
+    let mut socket = plain("127.0.0.1:0");
+    if let Err(error) = socket.use_ring() {
+        return eprintln!("not tested: {error}");
+    }
+    let event = eventfd(0, EventfdFlags::NONBLOCK).expect("an event");
+    let events = [Some(event.as_fd()), None];
+    socket.sleep(Duration::ZERO, events).expect("it looks");
+    rustix::io::write(&event, &1u64.to_ne_bytes()).expect("room");
+    socket.receive(1, drop).expect("it looks");
+    let before = socket.system_calls();
+    assert!(socket.sleep(PATIENCE, events).expect("it wakes").by_events[0]);
+    assert_eq!(socket.system_calls(), before, "it has slept");
+}
+
+#[test]
+fn a_train_that_fails_does_not_take_the_rest_of_its_batch_along() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut socket, listeners) = (bind(), [listener(), listener()]);
+        let [first, last] = listeners
+            .each_ref()
+            .map(|each| each.local_addr().expect("bound"));
+        for address in [first, SocketAddr::new(first.ip(), 0), last] {
+            socket.post(to(address, 1), vec![7], 64);
+        }
+        socket.flush();
+        for listener in listeners {
+            assert_eq!(listener.recv(&mut [0; 8]).expect("it arrives"), 1);
+        }
+    });
+}

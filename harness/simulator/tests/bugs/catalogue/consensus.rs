@@ -251,7 +251,7 @@ pub const BUGS: &[Bug] = &[
         "the leader counts what a follower's heartbeat says it has received, which is not on its disk yet",
         AGREEMENT,
         &[edit(
-            LEADER,
+            "engine/src/paxos/leader/streams.rs",
             "waited_ns));«» let Some(peer)",
             "self.tally.acknowledge(from, received.min(next.previous()));",
         )],

@@ -15,6 +15,7 @@ mod paths;
 mod queries;
 mod reads;
 mod recovery;
+mod references;
 mod remarks;
 mod resignations;
 mod savings;
@@ -191,6 +192,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         offers::BUGS,
         reads::BUGS,
         throttle::BUGS,
+        references::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }

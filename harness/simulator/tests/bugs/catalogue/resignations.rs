@@ -94,7 +94,7 @@ pub const BUGS: &[Bug] = &[
         "the leader counts those slots as stored, although the peer has only received them",
         AGREEMENT,
         &[edit(
-            "engine/src/paxos/leader.rs",
+            "engine/src/paxos/leader/streams.rs",
             "«»if from > self.tally.through(peer)",
             "self.tally.acknowledge(peer, from.min(self.next).previous());",
         )],

@@ -65,7 +65,7 @@ pub const BUGS: &[Bug] = &[
         LIVENESS,
         &[edit(
             SUCCESSION,
-            "if «handover.is_overdue(now, leader.progress_at(), &self.config.timers)» {",
+            "if «handover.is_overdue(now, leader.progress_at(), self.timeout_ns())» {",
             "false",
         )],
     ),
