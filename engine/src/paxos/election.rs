@@ -8,6 +8,8 @@
 //! A report that the leader's process has ended only shortens the silence after which it is given up, to a little more
 //! than the interval at which a leader is heard. So a false report deposes nobody who is at work.
 //! A leader that says itself that it has stepped down is not waited for at all.
+//!
+//! An election timeout is the configured one, or more for a peer whose path is long ([`RoundTrips::timeout_ns`]).
 
 mod disks;
 mod sources;
