@@ -57,6 +57,13 @@ impl Replica {
     fn could_elect(&self, now: Time) -> bool {
         let config = &self.config;
         let mut writing = self.election.voters_with_disks(config);
+        for gone in config
+            .voters
+            .iter()
+            .filter(|voter| self.election.is_gone(*voter))
+        {
+            writing.remove(gone);
+        }
         if self.persist.stalled(now, config.timers.election_timeout_ns) {
             writing.remove(config.replica);
         }

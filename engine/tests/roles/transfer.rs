@@ -2,7 +2,7 @@
 
 use synod_engine::config::Config;
 use synod_engine::entry::VoterChange;
-use synod_engine::ids::{Ballot, ReplicaId, Slot};
+use synod_engine::ids::{Ballot, ReplicaId, Slot, Time};
 use synod_engine::message::{HeartbeatRole, Message, Prepare, TakeOver, Value};
 use synod_engine::metrics;
 use synod_engine::replica::Input;
@@ -419,4 +419,21 @@ fn a_successor_that_lacks_a_value_does_not_take_an_older_one_for_chosen() {
     one.receive(2, take_over(leader, 1));
     assert_eq!(one.count(metrics::ELECTIONS), 1);
     assert_eq!(one.replica.commit_index(), Slot(0));
+}
+
+#[test]
+fn no_handover_begins_if_the_rest_of_a_quorum_has_just_ended() {
+    let mut config = config(3);
+    config.quorums.prepare = 3;
+    let mut one = One::new(config);
+    let own = one.stand();
+    for message in [promise(own, 0, &[]), accepted(own, 1), following(own, 1)] {
+        for peer in [2, 3] {
+            one.receive(peer, message.clone());
+        }
+    }
+    let successor = |one: &One| one.replica.successor(Time(0), Some(ReplicaId(3)));
+    assert_eq!(successor(&one), Ok(ReplicaId(3)));
+    one.step(Input::PeerGone(ReplicaId(2)));
+    assert_eq!(successor(&one), Err(TransferRefusal::Nobody));
 }

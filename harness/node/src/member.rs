@@ -38,6 +38,8 @@ use crate::turn_watch::TurnWatch;
 
 /// A disk may take so long for what was written last. Whoever told the replica to end waits for it.
 const FINISH_MAX: Duration = Duration::from_secs(3);
+/// The same for a handover, however long the paths are. Our own tools kill a replica five seconds after they have told it to end.
+const RETIRE_MAX: Duration = Duration::from_secs(3);
 /// Snapshots may be abandoned every second for as long as a load lasts.
 const WARNING_PAUSE_NS: u64 = 60_000_000_000;
 /// A write that the kernel has begun can't be taken back. Until it ends, no other process may open the data directory.
@@ -283,8 +285,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
 
     /// What is open has to be chosen, and then the successor has to be elected and established.
     fn retire_max(&self) -> Duration {
-        Duration::from_nanos(3 * self.driver.replica().timeout_ns())
-            .clamp(RETIRE_MIN, 10 * RETIRE_MIN)
+        Duration::from_nanos(3 * self.driver.replica().timeout_ns()).clamp(RETIRE_MIN, RETIRE_MAX)
     }
 
     /// A leader stays until clients can be told who leads now.
