@@ -314,8 +314,14 @@ impl QueryQueue {
     }
 
     /// Gives up what has waited for a leader for longer than `patience_ns`, or for so long to be applied.
-    pub fn expire(&mut self, now: Time, patience_ns: u64, mut send: impl FnMut(ClientId, Bytes)) {
-        let is_late = |(following, _): &(Following, Run)| now.since(following.since) >= patience_ns;
+    pub fn expire(
+        &mut self,
+        now: Time,
+        patience_ns: impl Fn() -> u64,
+        mut send: impl FnMut(ClientId, Bytes),
+    ) {
+        let is_late =
+            |(following, _): &(Following, Run)| now.since(following.since) >= patience_ns();
         while let Some((_, run)) = pop_if(&mut self.following, is_late) {
             self.bytes -= run.bytes;
             send(run.client, self.refuse(&run.queries, Reason::NotCurrent));

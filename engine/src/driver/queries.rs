@@ -97,7 +97,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         let network = &mut self.network;
         self.queries.answer(now, &self.state, network);
-        let patience_ns = PATIENCE_TIMEOUTS * self.replica.timeout_ns();
+        let patience_ns = || PATIENCE_TIMEOUTS * self.replica.timeout_ns();
         self.queries.expire(now, patience_ns, |client, frame| {
             network.reply(client, frame);
         });

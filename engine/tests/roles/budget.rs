@@ -200,7 +200,7 @@ fn empty_queries_that_come_one_by_one_fit_their_queues() {
             for client in (0..100).map(ClientId) {
                 while queue.push(client, empty_queries(1), wait).is_ok() {}
             }
-            queue.expire(Time(1), 1, |_, _| {});
+            queue.expire(Time(1), || 1, |_, _| {});
             queue.give_up(|_, _| {});
         }
     });

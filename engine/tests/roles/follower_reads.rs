@@ -200,9 +200,9 @@ fn queries_wait_for_the_answer_and_until_that_much_is_applied() {
     assert!(queue.is_due());
     // Two were answered in time.
     let mut refused = Vec::new();
-    queue.expire(Time(21), 10, |_, frame| refused.push(frame));
+    queue.expire(Time(21), || 10, |_, frame| refused.push(frame));
     assert_eq!(refused.len(), 0);
-    queue.expire(Time(22), 10, |_, frame| refused.push(frame));
+    queue.expire(Time(22), || 10, |_, frame| refused.push(frame));
     let [refused] = &refused[..] else {
         panic!("{refused:?}");
     };
