@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use quinn_proto::Transmit;
 use synod_engine::ids::ReplicaId;
 use tokio::io::Interest;
-use tokio::net::UdpSocket;
+use tokio::io::unix::AsyncFd;
 use tokio::task::AbortHandle;
 
 use super::ClientConfig;
@@ -41,7 +41,7 @@ pub struct Sockets {
 struct Socket {
     datagrams: DatagramSocket,
     /// The same socket, as the runtime sees it.
-    readiness: Arc<UdpSocket>,
+    readiness: Arc<AsyncFd<UdpSocket>>,
     /// The kernel has something to say other than datagrams.
     has_reports: Arc<AtomicBool>,
     watching: AbortHandle,
@@ -177,7 +177,7 @@ impl Sockets {
             else {
                 continue;
             };
-            let received = readiness.try_io(Interest::READABLE, || {
+            let received = readiness.try_io(Interest::READABLE, |_| {
                 let more = datagrams.receive(bytes_max, |received| take(at, received))?;
                 // What comes from now on makes the socket readable again.
                 more.then_some(()).ok_or(io::ErrorKind::WouldBlock.into())
@@ -215,7 +215,7 @@ impl Sockets {
         std::future::poll_fn(move |context| {
             let mut ready = Poll::Pending;
             for socket in self.all.iter_mut().flatten() {
-                if socket.readiness.poll_recv_ready(context).is_ready() {
+                if socket.readiness.poll_read_ready(context).is_ready() {
                     ready = Poll::Ready(());
                 }
             }
@@ -264,7 +264,13 @@ fn bind(v4: bool, orders: &Arc<Orders>) -> Result<Socket, TransportError> {
     };
     let refused = |source| TransportError::Bind { address, source };
     let datagrams = DatagramSocket::bind(address, true, Arc::default()).map_err(refused)?;
-    let readiness = datagrams.try_clone().and_then(UdpSocket::from_std);
+    // A socket of the runtime would also be watched for room, and the kernel tells of that after every datagram.
+    #[allow(
+        deprecated,
+        reason = "the replacement is `unsafe`, and a socket never gives up its descriptor"
+    )]
+    let watched = |socket| AsyncFd::with_interest(socket, Interest::READABLE | Interest::ERROR);
+    let readiness = datagrams.try_clone().and_then(watched);
     let readiness = Arc::new(readiness.map_err(refused)?);
     let has_reports = Arc::new(AtomicBool::new(false));
     let watching = watch(
@@ -281,11 +287,11 @@ fn bind(v4: bool, orders: &Arc<Orders>) -> Result<Socket, TransportError> {
 }
 
 /// Wakes the driving task when the kernel reports something. That is rare, so it has a task of its own.
-async fn watch(socket: Arc<UdpSocket>, has_reports: Arc<AtomicBool>, orders: Arc<Orders>) {
+async fn watch(socket: Arc<AsyncFd<UdpSocket>>, has_reports: Arc<AtomicBool>, orders: Arc<Orders>) {
     while socket.ready(Interest::ERROR).await.is_ok() {
         // What is reported from now on is noticed again.
         let none: io::Result<()> = Err(io::ErrorKind::WouldBlock.into());
-        let _ = socket.try_io(Interest::ERROR, || none);
+        let _ = socket.try_io(Interest::ERROR, |_| none);
         has_reports.store(true, Ordering::Release);
         orders.news.notify_one();
     }
