@@ -162,7 +162,9 @@ impl Ring {
             self.listen();
         }
         let waits = !has_news && !wait.is_zero();
-        if waits || !self.ring.submission().is_empty() || self.ring.submission().taskrun() {
+        // What has arrived does not wait for a call that only watches an event. The next call takes that request along.
+        let submits = self.arrived.is_empty() && !self.ring.submission().is_empty();
+        if waits || submits || self.ring.submission().taskrun() {
             self.enter(usize::from(waits), Some(wait))?;
         }
         Ok(self.events.each_mut().map(|event| {

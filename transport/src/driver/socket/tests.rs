@@ -377,3 +377,24 @@ fn a_train_that_fails_does_not_take_the_rest_of_its_batch_along() {
         }
     });
 }
+
+#[test]
+fn a_datagram_does_not_wait_for_a_call_that_only_watches_an_event() {
+    let mut socket = plain("127.0.0.1:0");
+    if let Err(error) = socket.use_ring() {
+        return eprintln!("not tested: {error}");
+    }
+    listener().send_to(b"x", address(&socket)).expect("room");
+    socket.sleep(PATIENCE, [None; EVENTS]).expect("it wakes");
+    let event = eventfd(1, EventfdFlags::NONBLOCK).expect("an event");
+    let (events, before) = ([Some(event.as_fd()), None], socket.system_calls());
+    assert!(
+        socket
+            .sleep(PATIENCE, events)
+            .expect("it looks")
+            .by_datagrams
+    );
+    assert_eq!(socket.system_calls(), before);
+    socket.receive(1, drop).expect("it has arrived");
+    assert!(socket.sleep(PATIENCE, events).expect("it wakes").by_events[0]);
+}
