@@ -75,6 +75,21 @@ fn with_a_hundred_slots(config: &Config) -> (FileWal, OpenReport) {
     (wal, report)
 }
 
+#[test]
+fn calls_of_the_ring_are_counted_only_where_there_is_one() {
+    on_both_backends(|config| {
+        init(&config).unwrap();
+        let (mut wal, report, _) = reopen(&config);
+        let before = counter(&wal, metrics::WAL_RING_CALLS);
+        History::default().write(&mut wal, promised(1));
+        let after = counter(&wal, metrics::WAL_RING_CALLS);
+        match report.backend.starts_with("io_uring") {
+            true => assert!(after > before, "{before}, then {after}"),
+            false => assert_eq!(after, 0, "{}", report.backend),
+        }
+    });
+}
+
 /// The reader has a thread of its own, so this is the account of the process. Other tests can only add to it.
 #[test]
 fn slots_for_a_peer_do_not_fill_the_page_cache() {

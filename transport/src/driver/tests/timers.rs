@@ -6,6 +6,7 @@ use synod_engine::wire::Lane;
 
 use super::world::World;
 use super::{SECOND, millis};
+use crate::Limits;
 
 const WAY: Duration = Duration::from_micros(100);
 
@@ -53,4 +54,14 @@ fn a_frame_that_is_longer_than_the_window_does_not_wait_for_answers() {
     world.send_frame(0, 1, Lane::Data, 200_000);
     world.run(millis(4), false);
     world.expect_all_arrived();
+}
+
+/// One round trip fits the time limit for TLS. The two that the Hello takes would not.
+#[test]
+fn a_caller_waits_longer_for_the_hello_than_for_tls() {
+    let round_trip = millis(Limits::default().handshake_ms_max) * 3 / 5;
+    let mut world = World::new(2, 18);
+    world.path.delay = round_trip / 2;
+    world.run(10 * round_trip, false);
+    world.expect_links();
 }
