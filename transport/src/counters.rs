@@ -48,6 +48,8 @@ pub struct Counters {
     pub link_reconnects: Counter,
     /// Connections ended by a peer that no longer knew them after a restart.
     pub link_resets: Counter,
+    /// Reports that the port of a peer is closed, which were ignored because a recent one had proved false.
+    pub link_hints_ignored: Counter,
     /// Failed connection attempts in either direction.
     pub handshake_failures: Counter,
     /// Callers that had to prove their address first.
@@ -137,6 +139,7 @@ impl Counters {
         report(metrics::LINK_FULL_FRAMES, self.link_full_frames.get());
         report(metrics::LINK_RECONNECTS, self.link_reconnects.get());
         report(metrics::LINK_RESETS, self.link_resets.get());
+        report(metrics::LINK_HINTS_IGNORED, self.link_hints_ignored.get());
         report(metrics::HANDSHAKE_FAILURES, self.handshake_failures.get());
         report(
             metrics::HANDSHAKES_ASKED_FOR_PROOF,

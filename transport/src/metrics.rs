@@ -56,6 +56,8 @@ synod_engine::define_metrics! {
     LINK_RECONNECTS: Counter, Times;
     /// Connections ended by a peer that no longer knew them after a restart.
     LINK_RESETS: Counter, Times;
+    /// Reports that the port of a peer is closed, which were ignored because a recent one had proved false.
+    LINK_HINTS_IGNORED: Counter, Times;
 
     // Handshakes and certificates.
     /// Failed attempts to connect, in either direction.

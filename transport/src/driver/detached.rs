@@ -55,6 +55,12 @@ impl DetachedEndpoint {
         });
     }
 
+    /// The port at this address has refused a datagram, or so it seems.
+    pub fn refused(&mut self, now: Instant, address: SocketAddr) {
+        self.endpoint.begin(now);
+        self.endpoint.refused(address);
+    }
+
     /// Sends a frame with the next turn, or drops it if there is no connection.
     pub fn send(&mut self, now: Instant, to: ReplicaId, lane: Lane, frame: &Frame) {
         self.endpoint.begin(now);

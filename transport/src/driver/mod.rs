@@ -19,6 +19,7 @@ pub mod endpoint;
 pub mod fragmentation;
 mod fragments;
 mod greeting;
+mod hints;
 mod links;
 mod network;
 mod peer;

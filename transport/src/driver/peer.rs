@@ -8,6 +8,7 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::wire::{Frame, Lane};
 
 use super::greeting::Greeted;
+use super::hints::Hints;
 use super::streams::{InStream, OutStream};
 use crate::arrivals::Arrivals;
 use crate::counters::{Counters, lane_index};
@@ -28,6 +29,7 @@ pub struct PeerStreams {
     has_dropped: bool,
     input: Vec<InLane>,
     pub has_other_limits: bool,
+    pub hints: Hints,
 }
 
 struct OutLane {
@@ -58,6 +60,7 @@ impl PeerStreams {
                 waits: false,
             }],
             has_other_limits,
+            hints: Hints::default(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Replicas joined by a simulated network. Every failure names the seed of its faults.
 
 mod fragments;
+mod hints;
 mod timers;
 mod world;
 

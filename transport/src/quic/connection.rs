@@ -73,6 +73,12 @@ struct Facts {
     remote: Option<Parameters>,
 }
 
+/// The point in a connection at which the other side was asked for a sign of life.
+#[derive(Clone, Copy)]
+pub struct Probe {
+    first_packet: u64,
+}
+
 impl Connection {
     /// Takes a handshake that has just begun, with the TLS of [`Dialling`](super::Dialling) or [`Accepting`](super::Accepting).
     pub fn new(now: Instant, quinn: quinn_proto::Connection, settings: Settings) -> Connection {
@@ -264,6 +270,19 @@ impl Connection {
         if let Some(established) = &mut self.established {
             established.ping();
         }
+    }
+
+    /// Asks for a sign of life that can be told from earlier ones. There is none during the handshake.
+    pub fn probe(&mut self) -> Option<Probe> {
+        self.ping();
+        let first_packet = self.established.as_ref()?.keys.next_number();
+        Some(Probe { first_packet })
+    }
+
+    /// Whether the other side has acknowledged the probe, or anything that was sent later.
+    pub fn has_answered(&self, probe: Probe) -> bool {
+        let established = self.established.as_ref();
+        established.is_some_and(|it| it.recovery.acked_end() > probe.first_packet)
     }
 
     /// Opens a stream, if the other side allows another one. It is sent after those that were opened before.

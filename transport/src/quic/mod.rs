@@ -27,7 +27,7 @@ mod session;
 mod streams;
 mod varint;
 
-pub use connection::{Connection, Settings};
+pub use connection::{Connection, Probe, Settings};
 pub use header::split;
 pub use recovery::Losses;
 pub use recv_stream::Ended;

@@ -192,11 +192,16 @@ impl Endpoint {
 
     /// The port at this address has refused a datagram, or so it seems.
     pub fn refused(&mut self, address: SocketAddr) {
-        for link in self.links.iter() {
-            let connection = link.up.and_then(|at| self.connections.get(at));
-            let remote = connection.map(|connection| connection.quic.remote_address());
-            if remote.is_some_and(|remote| same(remote, address)) {
-                self.arrivals.push_peer_gone(link.peer);
+        for at in self.links.iter().filter_map(|link| link.up) {
+            if let Some(connection) = self.connections.get_mut(at)
+                && same(connection.quic.remote_address(), address)
+                && let Stage::Peer(streams) = &mut connection.stage
+            {
+                match streams.hints.admit(self.now, &mut connection.quic) {
+                    true => self.arrivals.push_peer_gone(streams.peer),
+                    false => self.counters.link_hints_ignored.add(1),
+                }
+                self.connections.note_output(at);
             }
         }
     }

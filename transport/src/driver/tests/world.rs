@@ -460,6 +460,6 @@ fn id(at: usize) -> ReplicaId {
     ReplicaId(at as u8 + 1)
 }
 
-fn address(at: usize) -> SocketAddr {
+pub fn address(at: usize) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, at as u8 + 1], PORT))
 }
