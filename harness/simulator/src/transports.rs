@@ -12,7 +12,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{BufMut, Bytes, BytesMut};
 
-use synod_engine::ids::{MachineName, REPLICAS_MAX, ReplicaId, Time};
+use synod_engine::ids::{MachineName, REPLICAS_MAX, ReplicaId, ReplicaSet, Time};
 use synod_engine::seams::Arrival;
 use synod_engine::wire::{FRAME_PREFIX_BYTES, Frame, Lane};
 use synod_transport::{
@@ -54,6 +54,8 @@ struct Running {
     endpoint: DetachedEndpoint,
     /// What has arrived since the last turn.
     socket: Vec<(Host, Bytes)>,
+    /// Whose ports were reported to be closed since then.
+    refusals: ReplicaSet,
     /// The next turn that is scheduled, in global time.
     wake_at: Option<u64>,
 }
@@ -168,6 +170,7 @@ impl Transports {
         self.running[usize::from(replica.0) - 1] = Some(Running {
             endpoint: endpoint.expect("the configuration is sound"),
             socket: Vec::new(),
+            refusals: ReplicaSet::EMPTY,
             wake_at: None,
         });
     }
@@ -207,6 +210,13 @@ impl Transports {
         }
     }
 
+    /// The next turn learns that the port of `peer` is closed, be that true or not.
+    pub fn refuse(&mut self, at: ReplicaId, peer: ReplicaId) {
+        if let Some(running) = self.running(at) {
+            running.refusals.insert(peer);
+        }
+    }
+
     /// Does what is due at a replica, if it runs.
     pub fn turn(
         &mut self,
@@ -220,6 +230,9 @@ impl Transports {
         for (from, datagram) in running.socket.drain(..) {
             let from = address(from);
             running.endpoint.receive(instant, from, &datagram);
+        }
+        for peer in std::mem::take(&mut running.refusals).iter() {
+            (running.endpoint).refused(instant, address(Host::Replica(peer)));
         }
         let is_busy = running.endpoint.turn(instant, arrivals, |to, bytes| {
             sent.push(Datagram {

@@ -13,6 +13,7 @@ fn a_leader_whose_process_has_ended_is_replaced_within_three_heartbeats() {
             with_seeds(20, |seed| {
                 let mut plan = Plan::calm(replicas, seed);
                 plan.reports_dead = true;
+                plan.datagram_bytes = (seed % 5 == 0).then_some(1_452);
                 let heartbeat_ms = plan.timers.heartbeat_ns / MS;
                 let mut world = loaded(plan, load, 1_000_000, 16);
                 let first = leader(&mut world)?;
@@ -41,6 +42,31 @@ fn a_leader_at_work_is_not_deposed_by_what_is_said_of_it() {
         assert_eq!(world.serving(), Some(first));
         assert_eq!(total(&world, metrics::ELECTIONS), elections);
         assert!(total(&world, metrics::PEERS_GONE) > 100);
+        Ok(())
+    });
+}
+
+/// Its pauses are longer than those that a hint allows, and shorter than an election timeout.
+#[test]
+fn a_leader_that_pauses_is_not_deposed_by_a_known_liar() {
+    with_seeds(3, |seed| {
+        let mut plan = Plan::calm(3, seed);
+        plan.datagram_bytes = Some(1_452);
+        let pause_ns = 4 * plan.timers.heartbeat_ns;
+        let mut world = loaded(plan, 0, 0, 1);
+        let first = leader(&mut world)?;
+        world.run_ms(500)?;
+        let elections = total(&world, metrics::ELECTIONS);
+        for step in 1..=1_050 {
+            for told in followers(&world, first) {
+                world.report_gone(told, first, world.now);
+            }
+            if step % 100 == 0 {
+                world.pause(first, world.now + pause_ns);
+            }
+            world.run_ms(5)?;
+        }
+        assert_eq!(total(&world, metrics::ELECTIONS), elections, "seed {seed}");
         Ok(())
     });
 }

@@ -73,13 +73,9 @@ impl<S: Seams> World<S> {
         {
             return;
         }
-        let until = self.reads_at(at);
-        if now >= until {
-            return self.turn_transport(at);
-        }
-        let transports = self.transports.as_mut();
-        if transports.is_some_and(|transports| transports.wakes(at, until)) {
-            self.schedule(until, Event::TransportDue { at, life });
+        match now >= self.reads_at(at) {
+            true => self.turn_transport(at),
+            false => self.wake_transport(at),
         }
     }
 
@@ -95,6 +91,7 @@ impl<S: Seams> World<S> {
             let at = self.now + self.plan.client_delay_ns;
             return self.schedule(at, Event::Datagram { from, to, bytes });
         };
+        self.refuse_if_ended(sender, receiver);
         let (path, length) = ((sender, receiver), bytes.len());
         // A probe for more than the path ever carried would have been lost anyway.
         let fitted = length <= self.plan.datagram_bytes.map_or(0, usize::from);
@@ -116,12 +113,17 @@ impl<S: Seams> World<S> {
         let Host::Replica(at) = to else {
             return self.callers_receive(from, &bytes);
         };
+        if let Some(transports) = &mut self.transports {
+            transports.receive(at, from, bytes);
+            self.wake_transport(at);
+        }
+    }
+
+    /// A replica reads its socket as soon as it can.
+    pub(super) fn wake_transport(&mut self, at: ReplicaId) {
         let (due, life) = (self.reads_at(at), self.member(at).life);
-        let Some(transports) = &mut self.transports else {
-            return;
-        };
-        transports.receive(at, from, bytes);
-        if transports.wakes(at, due) {
+        let transports = self.transports.as_mut();
+        if transports.is_some_and(|transports| transports.wakes(at, due)) {
             self.schedule(due, Event::TransportDue { at, life });
         }
     }

@@ -20,6 +20,12 @@ pub enum Event {
         to: Host,
         bytes: Bytes,
     },
+    /// The socket of a replica reports that the port of a peer is closed.
+    Refusal {
+        at: ReplicaId,
+        life: u64,
+        peer: ReplicaId,
+    },
     /// A timer of the clients that use the production library.
     CallersDue,
     /// A timer of QUIC.

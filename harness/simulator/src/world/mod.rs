@@ -27,7 +27,7 @@ use synod_engine::divergence::Divergence;
 use synod_engine::driver::DriverError;
 use synod_engine::ids::{ClientId, ReplicaId, Slot};
 use synod_engine::metrics::Metric;
-use synod_engine::seams::{Arrival, WalError};
+use synod_engine::seams::WalError;
 
 use crate::callers::Callers;
 use crate::checker::{Agreement, EQUAL_STATE, MEMORY, Model, Violation, check_work};
@@ -316,6 +316,7 @@ impl<S: Seams> World<S> {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Datagram { from, to, bytes } => self.datagram(from, to, bytes),
+            Event::Refusal { at, life, peer } => self.refusal(at, life, peer),
             Event::TransportDue { at, life } => self.transport_due(at, life),
             Event::CallersDue => self.callers_due(),
             Event::Deliver { to, life, arrival } => self.deliver(to, life, arrival),
@@ -341,18 +342,6 @@ impl<S: Seams> World<S> {
             Event::Strike { fault } => self.strike(fault),
             Event::Mend { mending } => self.mend(mending),
         }
-    }
-
-    fn deliver(&mut self, to: ReplicaId, life: u64, arrival: Arrival) {
-        if self.member(to).life != life || !self.alive(to) {
-            return;
-        }
-        self.note_former_life(&arrival);
-        let member = self.member_mut(to);
-        if member.inbox.len() < INBOX_FRAMES_MAX {
-            member.inbox.push(arrival);
-        }
-        self.turn_soon(to);
     }
 
     /// Everything that comes until then is taken in one turn.

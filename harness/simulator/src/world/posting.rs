@@ -8,8 +8,8 @@ use synod_engine::wire::Lane;
 
 use crate::seams::Seams;
 
-use super::World;
 use super::event::{Entry, Event};
+use super::{INBOX_FRAMES_MAX, World};
 
 impl<S: Seams> World<S> {
     /// Picks up what a replica sent: checks it, and hands it to links and clients.
@@ -42,8 +42,9 @@ impl<S: Seams> World<S> {
     }
 
     /// The port of a process that has ended refuses what arrives there, and the sender learns of that.
-    fn refuse(&mut self, from: ReplicaId, to: ReplicaId) {
-        if self.plan.reports_dead && self.links.open(from, to) && self.links.open(to, from) {
+    pub(super) fn refuse_if_ended(&mut self, from: ReplicaId, to: ReplicaId) {
+        let is_refused = self.plan.reports_dead && !self.alive(to);
+        if is_refused && self.links.open(from, to) && self.links.open(to, from) {
             let round_trip_ns = 2 * self.plan.links.delay_min_ns;
             self.report_gone(from, to, self.now + round_trip_ns);
         }
@@ -52,19 +53,44 @@ impl<S: Seams> World<S> {
     /// Tells a replica, truthfully or not, that the process of `peer` has ended.
     pub fn report_gone(&mut self, told: ReplicaId, peer: ReplicaId, at: u64) {
         let life = self.member(told).life;
-        let arrival = Arrival::PeerGone { peer };
-        let to = told;
-        self.schedule(at, Event::Deliver { to, life, arrival });
+        let event = Event::Refusal {
+            at: told,
+            life,
+            peer,
+        };
+        self.schedule(at, event);
+    }
+
+    /// Where links carry datagrams, the driver decides whether the engine hears of it.
+    pub(super) fn refusal(&mut self, at: ReplicaId, life: u64, peer: ReplicaId) {
+        let is_current = self.member(at).life == life;
+        match &mut self.transports {
+            Some(transports) if is_current => {
+                transports.refuse(at, peer);
+                self.wake_transport(at);
+            }
+            _ => self.deliver(at, life, Arrival::PeerGone { peer }),
+        }
+    }
+
+    pub(super) fn deliver(&mut self, to: ReplicaId, life: u64, arrival: Arrival) {
+        if self.member(to).life != life || !self.alive(to) {
+            return;
+        }
+        self.note_former_life(&arrival);
+        let member = self.member_mut(to);
+        if member.inbox.len() < INBOX_FRAMES_MAX {
+            member.inbox.push(arrival);
+        }
+        self.turn_soon(to);
     }
 
     fn transmit(&mut self, from: ReplicaId, to: ReplicaId, lane: Lane, frame: Bytes) {
-        if !self.alive(to) {
-            self.refuse(from, to);
-        }
         let (life, local) = (self.member(to).life, self.member(from).clock.at(self.now));
         if let Some(transports) = &mut self.transports {
             return transports.send(from, local, (to, lane), frame);
         }
+        self.refuse_if_ended(from, to);
         let World {
             links,
             strikes,

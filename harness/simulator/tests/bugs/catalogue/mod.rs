@@ -5,6 +5,7 @@ mod checkers;
 mod client;
 mod consensus;
 mod held;
+mod hints;
 mod leases;
 mod lifetime;
 mod offers;
@@ -193,6 +194,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         reads::BUGS,
         throttle::BUGS,
         references::BUGS,
+        hints::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }
