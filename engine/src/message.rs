@@ -7,7 +7,7 @@ use crate::ids::{Ballot, Incarnation, ReplicaSet, Slot};
 /// The encoded entries of one slot (see [`crate::batch`]). An empty value is a no-op.
 pub type Value = Bytes;
 
-/// A value may lie in a buffer of up to this many times its length. Limits count its length, and the memory budget its buffer.
+/// Values may lie in a buffer of up to this many times their length. Limits count their length, and the memory budget their buffer.
 pub(crate) const MEMORY_PER_BYTE_MAX: usize = 4;
 /// Values smaller than this are copied out of the network buffers, which have 64 KiB.
 const PINNING_BYTES_MIN: usize = (64 << 10) / MEMORY_PER_BYTE_MAX;

@@ -103,7 +103,7 @@ impl Replica {
         &mut self,
         now: Time,
         from: ReplicaId,
-        accept: Accept,
+        mut accept: Accept,
         out: &mut Output,
     ) {
         let (ballot, commit_index) = (accept.ballot, accept.commit_index);
@@ -114,10 +114,6 @@ impl Replica {
             return self.learn_from_leader(now, ballot, commit_index, out);
         }
         let own = from == self.config.replica;
-        let accept = Accept {
-            value: unpinned(accept.value),
-            ..accept
-        };
         let ahead = if own {
             AheadLimit::NONE
         } else {
@@ -150,6 +146,9 @@ impl Replica {
         if verdict != AcceptVerdict::Accept && ballot > promised {
             // The promise was raised without a value whose record would carry it.
             self.persist.append(now, Record::Promised { ballot }, out);
+        }
+        if verdict == AcceptVerdict::Accept && !own {
+            accept.value = unpinned(accept.value);
         }
         self.answer_accept(now, verdict, accept, out);
         if !own {

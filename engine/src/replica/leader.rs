@@ -4,6 +4,7 @@ use crate::entry::VoterChange;
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{
     Accept, AcceptByReference, Accepted, Confirmation, Message, Prepare, Promise, Reject, Value,
+    unpinned,
 };
 use crate::output::{LeaderEnd, Output};
 use crate::paxos::candidate::{Candidate, Phase1};
@@ -192,7 +193,7 @@ impl Replica {
         }
         leader.follow_round_trips(now, &self.election.round_trips, &self.config);
         leader.slowdown.best_bytes_per_s = std::mem::take(&mut self.preference.best_bytes_per_s);
-        leader.recovered = values.into();
+        leader.recovered = values.into_iter().map(unpinned).collect();
         leader.references = candidate.references;
         let ballot = leader.ballot;
         self.role = Role::Leader(leader);

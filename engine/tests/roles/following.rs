@@ -11,7 +11,7 @@ use synod_engine::replica::Input;
 use super::ballot;
 use super::one::{
     MS, One, accept, accepted, chosen, config, fetch, heartbeat, leading, prepare, promise, reject,
-    set, to, value,
+    request, set, to, value,
 };
 
 /// Replica 1 of three, which restarted with slots 1 to `count` chosen.
@@ -42,6 +42,31 @@ fn a_small_value_is_copied_out_of_the_packets_that_brought_it() {
         let copied = value.as_ptr() != packets.as_ptr();
         assert_eq!(copied, bytes < PINNING_BYTES_MIN, "{bytes} bytes");
     }
+}
+
+#[test]
+fn a_leader_copies_a_small_value_out_of_a_promise() {
+    let mut one = One::new(config(3));
+    one.receive(2, prepare(ballot(1, 2)));
+    one.disk();
+    let (own, packet) = (one.at(1_000).stand(), "recovered");
+    one.receive(2, promise(own, 0, &[(1, ballot(1, 2), packet)]));
+    let is_copy = |it: &Value| it == packet && it.as_ptr() != packet.as_ptr();
+    let mut records = one.records.iter();
+    assert!(records.any(|record| matches!(record, Record::Accepted(it) if is_copy(&it.value))));
+}
+
+#[test]
+fn a_leader_writes_the_very_bytes_that_it_sends() {
+    let (mut one, _) = One::established(config(3));
+    let sent = one.step(Input::Entry(request(100).into()));
+    let Some(Record::Accepted(Accept { value, .. })) = one.records.last() else {
+        panic!("nothing was accepted");
+    };
+    let mut messages = sent.iter().map(|outgoing| &outgoing.message);
+    assert!(
+        messages.any(|it| matches!(it, Message::Accept(it) if it.value.as_ptr() == value.as_ptr()))
+    );
 }
 
 #[test]
