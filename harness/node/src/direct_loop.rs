@@ -121,12 +121,18 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
             }
             #[cfg(feature = "slowdown")]
             slowdown.pause();
-            let spinning = self.idle_spin.start(self.clock.now(), self.node.deadline());
+            let deadline = self.node.deadline();
+            let spinning = self.idle_spin.start(self.clock.now(), deadline);
             let has_news = spinning.is_some_and(|spinning| self.spin(spinning));
             if end_at.is_some_and(|at| self.node.has_retired() || Instant::now() >= at) {
                 return Ok(Ending::Retired);
             }
-            woken = self.sleep(stop, has_news)?;
+            let until = match has_news {
+                true => Instant::now(),
+                false => self.clock.instant_at(deadline),
+            };
+            woken = self.sleep(stop, end_at.map_or(until, |at| until.min(at)))?;
+            woken.otherwise |= has_news;
             if woken.to_stop {
                 let mut how = [0; 8];
                 let _ = rustix::io::read(stop, &mut how);
@@ -142,28 +148,24 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
 
     /// Stays awake for a moment, until there is news or somebody else wants the core. Returns whether the disk has news that needs a
     /// turn: it may have been taken before its event was set.
-    fn spin(&mut self, mut spinning: Spinning) -> bool {
+    fn spin(&mut self, spinning: Spinning) -> bool {
         loop {
             let has_news = self.node.has_news();
             let is_awaited = has_news && self.node.awaits_disk();
             // Without busy polling, a leader that has written sleeps until the others have.
-            let is_done = if spinning.is_busy_poll() {
+            let is_done = if self.idle_spin.is_busy_poll() {
                 is_awaited
             } else {
                 has_news
             };
-            if is_done || self.node.has_datagrams() || !spinning.goes_on() {
+            if is_done || self.node.has_datagrams() || !self.idle_spin.goes_on(&spinning) {
                 return is_awaited;
             }
         }
     }
 
-    /// Sleeps until there is something to do. If it `has_news`, it only looks for what else there is.
-    fn sleep(&mut self, stop: &OwnedFd, has_news: bool) -> anyhow::Result<Woken> {
-        let until = match has_news {
-            true => Instant::now(),
-            false => self.clock.instant_at(self.node.deadline()),
-        };
+    /// Sleeps until there is something to do. If `until` has come, it only looks for what there is.
+    fn sleep(&mut self, stop: &OwnedFd, until: Instant) -> anyhow::Result<Woken> {
         // To be woken costs more than what a leader has to do when its own disk is the first to have finished.
         let disk = self.node.awaits_disk().then(|| self.wal_event.as_fd());
         let woken = self.node.sleep(until, [Some(stop.as_fd()), disk]);
@@ -175,7 +177,7 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
         }
         Ok(Woken {
             by_datagrams: woken.by_datagrams,
-            otherwise: wal_event || has_news,
+            otherwise: wal_event,
             to_stop: stop,
         })
     }
@@ -263,6 +265,8 @@ mod tests {
 
     use super::*;
 
+    const RETIRES_WITHIN: Duration = Duration::from_millis(20);
+
     /// Each datagram is a byte: 1 brings a frame, 0 does not.
     struct Counting {
         socket: OwnedFd,
@@ -282,6 +286,14 @@ mod tests {
 
         fn deadline(&self) -> Time {
             Time(u64::MAX / 2)
+        }
+
+        fn retire_max(&self) -> Duration {
+            RETIRES_WITHIN
+        }
+
+        fn has_retired(&self) -> bool {
+            false
         }
 
         fn has_news(&mut self) -> bool {
@@ -375,6 +387,24 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_that_never_retires_ends_when_its_time_is_up() {
+        let (turning, network) = counting(0, false, Duration::ZERO);
+        rustix::io::write(&network, &[0]).expect("room");
+        let mut running = Running::start(turning).expect("a thread");
+        let began = Instant::now();
+        running.stop(RETIRE);
+        let ended = loop {
+            if let Ok(ended) = running.ended.try_recv() {
+                break ended;
+            }
+            assert!(began.elapsed().as_secs() < 60, "it runs for ever");
+            std::thread::yield_now();
+        };
+        ended.expect("it is no failure");
+        assert!(began.elapsed() >= RETIRES_WITHIN, "it has not waited");
+    }
+
+    #[test]
     fn news_on_which_nothing_depends_needs_no_turn() {
         let (mut turning, _) = counting(3, false, Duration::from_micros(1));
         turning.idle_spin.note(Time(0), &[]);
@@ -389,9 +419,10 @@ mod tests {
     fn such_news_does_not_end_busy_polling() {
         let budget = Duration::from_millis(5);
         let (mut turning, _) = counting(3, false, budget);
-        let (mut polling, began) = (IdleSpin::new(budget, true), Instant::now());
-        polling.note(Time(0), &[]);
-        let spinning = polling.start(Time(0), Time(u64::MAX));
+        let began = Instant::now();
+        turning.idle_spin = IdleSpin::new(budget, true);
+        turning.idle_spin.note(Time(0), &[]);
+        let spinning = turning.idle_spin.start(Time(0), Time(u64::MAX));
         assert!(!turning.spin(spinning.expect("it was active")));
         assert!(began.elapsed() >= budget);
     }

@@ -176,8 +176,8 @@ impl<N: Node> EventLoop<N> {
     }
 
     /// Stays awake for a moment, until there is news or somebody else wants the core.
-    async fn spin(&mut self, mut spinning: Spinning) {
-        while self.inbox.is_empty() && !self.node.has_news() && spinning.goes_on() {
+    async fn spin(&mut self, spinning: Spinning) {
+        while self.inbox.is_empty() && !self.node.has_news() && self.idle_spin.goes_on(&spinning) {
             tokio::task::yield_now().await;
         }
     }

@@ -14,6 +14,10 @@ use synod_engine::seams::Arrival;
 
 /// `sched_yield` returns sooner than this if nobody else wanted the core.
 const UNCONTENDED_MAX: Duration = Duration::from_micros(8);
+/// If it takes this long, another process has had a turn on the core. The kernel needs less to finish a write.
+const SHARED_MIN: Duration = Duration::from_micros(30);
+/// How long that keeps a replica from spinning. On a shared core, each spin adds two switches between processes to the way of a command.
+const SHARED_NS: u64 = 2_000_000;
 /// A turn that takes in at least this many bytes is one of many commands.
 const LOADED_BYTES_MIN: usize = 4 << 10;
 /// How long one such turn keeps a replica from spinning. Slots of thousands of commands take tens of milliseconds on a slow
@@ -25,7 +29,8 @@ const LOADED_NS: u64 = 50_000_000;
 pub struct IdleSpin {
     budget: Duration,
     busy_poll: bool,
-    loaded_until: Time,
+    /// Until then it sleeps at once, because it is loaded or shares its core.
+    rests_until: Time,
     /// The replica has acted since it was last asked whether to stay awake.
     was_active: bool,
     /// How long it stays awake after that. What else wakes it meanwhile, such as the signs of life of thousands of clients, does not count.
@@ -38,7 +43,7 @@ impl IdleSpin {
         IdleSpin {
             budget,
             busy_poll,
-            loaded_until: Time(0),
+            rests_until: Time(0),
             was_active: false,
             awake_until: Time(0),
         }
@@ -49,7 +54,7 @@ impl IdleSpin {
         self.was_active = true;
         let bytes: usize = arrivals.iter().map(length).sum();
         if bytes >= LOADED_BYTES_MIN && !self.busy_poll {
-            self.loaded_until = now.plus(LOADED_NS);
+            self.rests_until = now.plus(LOADED_NS);
         }
     }
 
@@ -59,11 +64,29 @@ impl IdleSpin {
             self.awake_until = now.plus(self.budget.as_nanos() as u64);
         }
         let rest_ns = self.awake_until.min(deadline).since(now);
-        let is_worthwhile = rest_ns > 0 && now >= self.loaded_until;
+        let is_worthwhile = rest_ns > 0 && now >= self.rests_until;
         is_worthwhile.then(|| Spinning {
             until: Instant::now() + Duration::from_nanos(rest_ns),
-            busy_poll: self.busy_poll,
         })
+    }
+
+    pub fn is_busy_poll(&self) -> bool {
+        self.busy_poll
+    }
+
+    /// Offers the core to others. False once the budget is used up or, without busy polling, one of them took it.
+    pub fn goes_on(&mut self, spinning: &Spinning) -> bool {
+        let before = Instant::now();
+        rustix::thread::sched_yield();
+        let after = Instant::now();
+        self.goes_on_after(after - before) && after < spinning.until
+    }
+
+    fn goes_on_after(&mut self, absence: Duration) -> bool {
+        if absence >= SHARED_MIN && !self.busy_poll {
+            self.rests_until = self.awake_until.plus(SHARED_NS);
+        }
+        self.busy_poll || absence < UNCONTENDED_MAX
     }
 }
 
@@ -77,26 +100,9 @@ fn length(arrival: &Arrival) -> usize {
     }
 }
 
+/// One time awake.
 pub struct Spinning {
     until: Instant,
-    busy_poll: bool,
-}
-
-impl Spinning {
-    pub fn is_busy_poll(&self) -> bool {
-        self.busy_poll
-    }
-
-    /// Offers the core to others. False once the budget is used up or, without busy polling, one of them took it.
-    pub fn goes_on(&mut self) -> bool {
-        let before = Instant::now();
-        rustix::thread::sched_yield();
-        self.goes_on_after_yield(before, Instant::now())
-    }
-
-    fn goes_on_after_yield(&self, before: Instant, after: Instant) -> bool {
-        after < self.until && (self.busy_poll || after - before < UNCONTENDED_MAX)
-    }
 }
 
 #[cfg(test)]
@@ -145,12 +151,24 @@ mod tests {
     fn only_busy_polling_goes_on_after_somebody_else_had_the_core() {
         for busy_poll in [false, true] {
             let mut spin = IdleSpin::new(Duration::from_millis(1), busy_poll);
-            spin.note(Time(0), &[]);
-            let before = Instant::now();
-            let spinning = spin.start(Time(0), NEVER).unwrap();
-            let goes_on = spinning.goes_on_after_yield(before, before + UNCONTENDED_MAX);
-            assert_eq!(goes_on, busy_poll);
+            assert_eq!(spin.goes_on_after(UNCONTENDED_MAX), busy_poll);
         }
+    }
+
+    #[test]
+    fn a_replica_that_shares_its_core_sleeps_at_once_for_a_while() {
+        let spins_at = |ns, absence, busy_poll| {
+            let mut spin = IdleSpin::new(Duration::from_micros(100), busy_poll);
+            spin.note(Time(0), &[]);
+            spin.start(Time(0), NEVER);
+            spin.goes_on_after(absence);
+            spin.note(Time(ns), &[]);
+            spin.start(Time(ns), NEVER).is_some()
+        };
+        assert!(!spins_at(SHARED_NS, SHARED_MIN, false));
+        assert!(spins_at(2 * SHARED_NS, SHARED_MIN, false));
+        assert!(spins_at(SHARED_NS, UNCONTENDED_MAX, false));
+        assert!(spins_at(SHARED_NS, SHARED_MIN, true));
     }
 
     #[test]
@@ -167,16 +185,13 @@ mod tests {
     #[test]
     fn spinning_goes_on_within_its_budget_only() {
         let now = Instant::now();
-        let mut over = Spinning {
-            until: now,
-            busy_poll: true,
-        };
-        assert!(!over.goes_on());
+        let over = Spinning { until: now };
+        assert!(!IdleSpin::new(Duration::ZERO, true).goes_on(&over));
         // Somebody else may take the core, but not every time.
-        let mut within = Spinning {
+        let within = Spinning {
             until: now + Duration::from_secs(3_600),
-            busy_poll: false,
         };
-        assert!((0..1_000_000).any(|_| within.goes_on()));
+        let mut spin = IdleSpin::new(Duration::ZERO, false);
+        assert!((0..1_000_000).any(|_| spin.goes_on(&within)));
     }
 }
