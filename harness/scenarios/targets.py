@@ -2,15 +2,16 @@
 """Measures what Synod wants to be, row by row, and compares each figure with its target.
 
     cargo build --release -p synod-harness --bin synod
-    harness/scenarios/targets.py                        # all rows: about three hours, on a quiet machine
+    harness/scenarios/targets.py                        # all rows: four to five hours, on a quiet machine
+    harness/scenarios/targets.py --only link            # the table of docs/targets.md: an hour and a half
     harness/scenarios/targets.py --only narrow,kills    # these rows
     harness/scenarios/targets.py --list                 # the rows, with the minutes that each takes
 
 The table and targets.json are written to --out after every row, with machine, commit, network and durability. Rows that were
 measured by the same build on the same machine are kept, so rows can be measured one after the other. "TCP" and "TLS" are raft-rs
-over plaintext TCP and over TCP with mutual TLS, with clients over the same transport, interleaved with Synod. Synod always
-has QUIC with mutual TLS. Needs Python 3.8 and nothing else; each row ends by itself. Exit code 1: a target was missed or
-a run failed.
+over plaintext TCP and over TCP with mutual TLS, with clients over the same transport, interleaved with Synod. The targets
+of the link apply to the fastest of raft-rs, openraft and OmniPaxos. Synod always has QUIC with mutual TLS. Needs Python 3.8 and
+nothing else; each row ends by itself. Exit code 1: a target was missed or a run failed.
 """
 
 import argparse
@@ -32,21 +33,31 @@ from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connectio
 from tails import beginning, lingering, peak, steady, steady_lingering
 from uneven import far_failover, partial_failures, uneven
 
-TLS = ("raft-rs", "tls")
+LIBRARIES = ("raft-rs", "openraft", "omnipaxos")
+# The rows of `--only link`.
+LINK = "ethernet-128 ethernet-1k loopback-64 loopback-1024 loopback-16384 lone open-loop slots nine steady beginning kills calm narrow regions".split()
 # The key-value store, whose values have 100 bytes.
 STORE = ["--state-machine", "kv", "--payload", 100]
 
 
-def against_rafts(network, payload, least):
-    """Commands per second, divided by those of raft-rs."""
+def against_libraries(runs, flags, targets, figure=throughput):
+    """Synod's results, and its figure divided by that of each library. `targets` has one for each transport, for the fastest library there."""
+    name, judge, worst = ("commands/s", at_least, min) if figure is throughput else (figure.__name__, at_most, max)
+    subjects = [(library, transport) for transport in targets for library in LIBRARIES]
+    synod, *others = runs.several(flags, (SYNOD, *subjects))
+    found = {subject: ratios(synod, results, figure) for subject, results in zip(subjects, others)}
+    figures = {name: summary(map(figure, synod))}
+    for transport, target in targets.items():
+        each = {library: found[library, transport] for library in LIBRARIES}
+        figures[f"{name} / fastest over {transport.upper()}"] = judge(target, worst(each.values(), key=statistics.median))
+        figures.update({f"{name} / {library} over {transport.upper()}": summary(each[library]) for library in LIBRARIES})
+    return synod, figures
 
+
+def ethernet(payload, targets):
     def measure(runs):
-        flags = ["--outstanding", 1024, "--payload", payload, "--network", network]
-        synod, tcp, tls = runs.several(flags, (SYNOD, TCP, TLS))
-        figures = {
-            "commands/s / TCP": at_least(least[0], ratios(synod, tcp, throughput)),
-            "commands/s / TLS": at_least(least[1], ratios(synod, tls, throughput)),
-        }
+        flags = ["--outstanding", 1024, "--payload", payload, "--network", "ethernet"]
+        synod, figures = against_libraries(runs, flags, targets)
         if payload >= 1024:
             # Each command travels to every replica: from its client, or from the leader.
             gigabytes = payload * synod[0]["replicas"] / 1e9
@@ -58,18 +69,15 @@ def against_rafts(network, payload, least):
 
 def loopback(outstanding, least, cpu_most):
     def measure(runs):
-        synod, tcp = runs.several(["--outstanding", outstanding], (SYNOD, TCP))
-        return {
-            "commands/s / TCP": at_least(least, ratios(synod, tcp, throughput)),
-            "replica CPU per command, us": at_most(cpu_most, list(map(cpu, synod))),
-        }
+        synod, figures = against_libraries(runs, ["--outstanding", outstanding], {"tcp": least})
+        return {**figures, "replica CPU per command, us": at_most(cpu_most, list(map(cpu, synod)))}
 
     return measure
 
 
 def lone(runs):
-    synod, tcp = runs.several(["--outstanding", 1], (SYNOD, TCP))
-    return {"p50 / TCP": at_most(0.75, ratios(synod, tcp, p50))}
+    synod, figures = against_libraries(runs, ["--outstanding", 1], {"tcp": 0.75}, p50)
+    return {**figures, "replica CPU per command, us": summary(map(cpu, synod))}
 
 
 def open_loop(runs):
@@ -183,7 +191,7 @@ def narrow(runs):
 
 def regions(runs):
     flags = ["--network", "5-region", "--loss", 1, "--rate", 1000]
-    others = [(system, transport) for system in ("raft-rs", "openraft", "omnipaxos") for transport in ("tcp", "tls")]
+    others = [(system, transport) for system in LIBRARIES for transport in ("tcp", "tls")]
     synod, *others = runs.several(flags, (SYNOD, *others), seconds=15)
     return {
         "p99 / p50": at_most(1.8, list(map(tail, synod))),
@@ -280,11 +288,11 @@ def polling(runs):
 
 # Name, what it is, minutes, and how it is measured.
 ROWS = [
-    ("ethernet-128", "ethernet (MTU 1500), 128 B, 1,024 outstanding", 3, against_rafts("ethernet", 128, (1.1, 1.3))),
-    ("ethernet-1k", "ethernet (MTU 1500), 1 KiB, 1,024 outstanding", 3, against_rafts("ethernet", 1024, (0.85, 1.05))),
-    ("loopback-64", "loopback, 128 B, 64 outstanding", 2, loopback(64, 1.4, 3.5)),
-    ("loopback-1024", "loopback, 128 B, 1,024 outstanding", 2, loopback(1024, 1.35, 0.75)),
-    ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 2, loopback(16384, 1.25, 0.5)),
+    ("ethernet-128", "ethernet (MTU 1500), 128 B, 1,024 outstanding", 7, ethernet(128, {"tcp": 1.1, "tls": 1.3})),
+    ("ethernet-1k", "ethernet (MTU 1500), 1 KiB, 1,024 outstanding", 7, ethernet(1024, {"tcp": 0.85, "tls": 1.05})),
+    ("loopback-64", "loopback, 128 B, 64 outstanding", 4, loopback(64, 1.4, 3.5)),
+    ("loopback-1024", "loopback, 128 B, 1,024 outstanding", 4, loopback(1024, 1.35, 0.75)),
+    ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 4, loopback(16384, 1.25, 0.5)),
     ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
     ("bound", "loopback, a protocol that costs nothing", 10, bound),
     ("disk", "the disk by itself, with the bytes of three replicas", 8, disk),
@@ -292,7 +300,7 @@ ROWS = [
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("gathering", "with gathering, divided by without", 5, gathering),
     ("polling", "loopback, replicas that poll under load", 7, polling),
-    ("lone", "loopback, 128 B, one outstanding", 2, lone),
+    ("lone", "loopback, 128 B, one outstanding", 3, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
     ("lingering", "loopback, 400,000 commands/s, batches that linger", 3, lingering),
     ("slots", "loopback, what a slot costs", 3, slots),
@@ -371,6 +379,7 @@ def measure(name, title, way, arguments):
 def chosen(only):
     known = [row[0] for row in ROWS]
     wanted = only.split(",") if only else known
+    wanted = [row for name in wanted for row in (LINK if name == "link" else [name])]
     unknown = [name for name in wanted if name not in known]
     if unknown:
         raise SystemExit(f"--only: there is no row {unknown[0]}; the rows are {', '.join(known)}")
@@ -379,7 +388,7 @@ def chosen(only):
 
 def parse():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", metavar="ROWS", help="rows to measure, separated by commas")
+    parser.add_argument("--only", metavar="ROWS", help="rows to measure, separated by commas; `link` stands for those of docs/targets.md")
     parser.add_argument("--list", action="store_true", help="list the rows and end")
     parser.add_argument("--repeat", type=int, default=5, help="interleaved runs of each system [default: 5]")
     repeats = "repeat a run for a while if a hypervisor took more from it, such as 0.02 [default: every run counts]"
