@@ -3,7 +3,7 @@
 
     cargo build --release -p synod-harness --bin synod
     harness/scenarios/targets.py                        # all rows: four to five hours, on a quiet machine
-    harness/scenarios/targets.py --only link            # the table of docs/targets.md: an hour and a half
+    harness/scenarios/targets.py --only link            # the table of docs/targets.md: about two hours
     harness/scenarios/targets.py --only narrow,kills    # these rows
     harness/scenarios/targets.py --list                 # the rows, with the minutes that each takes
 
