@@ -95,6 +95,12 @@ fn every_bug_has_its_place_in_the_source() {
         "the catalogue changes {} files",
         files.len()
     );
+    // One change that is no expression or statement would keep all the others from being hunted.
+    for (file, text) in files {
+        if let Err(why) = syn::parse_file(&text) {
+            panic!("{file} is not Rust with its bugs in it: {why}");
+        }
+    }
 }
 
 #[test]

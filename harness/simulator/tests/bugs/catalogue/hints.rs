@@ -12,8 +12,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "transport/src/driver/hints.rs",
-            "«self.false_at = Some(at)»;",
-            "let _ = at",
+            "self.false_at = «Some(at)»;",
+            "None",
         )],
     ),
     Bug::tested(
@@ -25,8 +25,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "transport/src/quic/connection.rs",
-            "it.recovery.acked_end() «>» probe.first_packet",
-            ">=",
+            "«it.recovery.acked_end() > probe.first_packet»",
+            "it.recovery.acked_end() >= probe.first_packet",
         )],
     ),
     Bug::tested(
