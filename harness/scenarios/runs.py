@@ -28,7 +28,7 @@ class Runs:
         self.last = None
         # The cores that the hypervisor took from each run.
         self.stolen = []
-        # The files of a log that a run has begun before they were filled with zeros, by system.
+        # The files that the logs of a run have made beside its load, by system.
         self.new_files = {}
         # What every command is started by, if by anything.
         self.prefix = []
@@ -53,7 +53,7 @@ class Runs:
         result = self.least_disturbed(command, seconds)
         if result.get("machine_use"):
             self.stolen.append(stolen(result))
-        new_files = result.get("replica_counters", {}).get("wal_segments_preallocated", 0)
+        new_files = result.get("replica_counters", {}).get("wal_segments_created", 0)
         self.new_files.setdefault(system, []).append(new_files)
         # A run that is confined to one core names another machine than the rest of its table.
         self.last = self.last if self.prefix else result

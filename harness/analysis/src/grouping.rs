@@ -210,6 +210,7 @@ fn flags(runs: &[RunFolder], summary: &Summary) -> Vec<String> {
     flag("at the disk's limit", &|run| {
         run.result.is_at_limit_of_disk()
     });
+    flag("made new log files", &|run| run.result.had_new_log_files());
     let half_width = summary.throughput_per_s.relative_half_width();
     if half_width.is_some_and(|half| half > HALF_WIDTH_MAX) {
         flags.push("interval too wide".into());

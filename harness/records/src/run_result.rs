@@ -25,7 +25,7 @@ use crate::load_result::{
 use crate::machine_use::MachineUse;
 use crate::minute::Minute;
 use crate::mix::Mix;
-use crate::offer::{self, OfferRates};
+use crate::offer::OfferRates;
 use crate::quota_pauses::QuotaPauses;
 use crate::system::{self, System, Transport};
 use crate::verification::Verification;
@@ -294,15 +294,11 @@ impl RunResult {
         !self.ok || !self.problems.is_empty()
     }
 
-    /// Whether the log was slowed down by new files, as it is in the first seconds of a cluster: more than a quarter of those that it
-    /// began were not filled with zeros before, or, in older releases, all of them beside the load.
+    /// Whether the logs made new files beside the load, for more than a tenth of those that they began. A file costs the disk time whether
+    /// it is filled with zeros first or not.
     pub fn had_new_log_files(&self) -> bool {
-        let counters = &self.replica_counters;
-        let begun = counters.get(metrics::WAL_SEGMENTS.name);
-        match counters.get(metrics::WAL_SEGMENTS_PREALLOCATED.name) {
-            Some(new) => begun.is_some_and(|begun| 4 * new > *begun),
-            None => offer::log_reused(counters) == Some(false),
-        }
+        let count = |name| self.replica_counters.get(name).copied().unwrap_or(0);
+        10 * count(metrics::WAL_SEGMENTS_CREATED.name) > count(metrics::WAL_SEGMENTS.name)
     }
 
     /// Whether the replicas of one machine asked almost as much of its disk as the calibration found it to take.
@@ -347,5 +343,27 @@ impl RunResult {
         let mix = self.mix.map(|mix| mix.to_string());
         let disturbances = self.disturbances().into_iter();
         disturbances.chain(mix).chain(network).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_log_files_count_even_if_they_were_ready_in_time() {
+        let mut result = RunResult::default();
+        assert!(!result.had_new_log_files(), "other servers do not tell");
+        let found = [0, 6, 7].map(|created| {
+            let counters = [
+                (metrics::WAL_SEGMENTS, 60),
+                (metrics::WAL_SEGMENTS_PREALLOCATED, 0),
+                (metrics::WAL_SEGMENTS_CREATED, created),
+            ];
+            let named = counters.map(|(metric, count)| (metric.name.to_owned(), count));
+            result.replica_counters = named.into();
+            result.had_new_log_files()
+        });
+        assert_eq!(found, [false, false, true]);
     }
 }

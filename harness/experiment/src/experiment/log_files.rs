@@ -12,15 +12,15 @@ use super::Plan;
 use crate::fault::{Fault, Verb};
 
 /// How long a closed loop takes at least to send each of its commands anew, beside the time for their bytes.
-const TURN_US: u64 = 700;
+const TURN_US: u64 = 400;
 /// How many slots a small load fills in a second.
-const SLOTS_PER_S: u64 = 2_000;
+const SLOTS_PER_S: u64 = 4_000;
 /// What a disk takes in a second.
-const DISK_BYTES_PER_S: u64 = 640 << 20;
+const DISK_BYTES_PER_S: u64 = 1 << 30;
 /// What the log has for a command beside its payload.
 const OVERHEAD_BYTES: u64 = 16;
-/// What is prepared on one disk for logs that are never trimmed. It lasts seven seconds at that rate.
-const GROWING_BYTES_MAX: u64 = 4_608 << 20;
+/// What is prepared on one disk for logs that are never trimmed. It lasts eight seconds at that rate.
+const GROWING_BYTES_MAX: u64 = 8 << 30;
 /// No replica may have more.
 const SEGMENTS_MAX: usize = 64;
 /// As many as a replica has without being asked: one in use, and two that are ready.
@@ -41,7 +41,7 @@ impl Plan {
             // Twice the distance of two snapshots is kept for replicas that were away.
             System::Synod => expected.min(3 * distance),
             // The logs of the libraries only grow, so one that is faster than expected would be slowed down for it.
-            _ => (expected * 3 / 2)
+            _ => (expected * 5 / 4)
                 .min((GROWING_BYTES_MAX / self.logs_on_one_disk()).max(3 * distance)),
         };
         let segments = bytes.div_ceil(SEGMENT_BYTES_DEFAULT);
@@ -126,28 +126,28 @@ mod tests {
     fn as_many_files_are_prepared_as_the_load_will_fill() {
         let busy = Load::closed(1024, 4);
         assert_eq!(ready(Load::closed(1, 1), |_| ()), None);
-        assert_eq!(ready(busy, |_| ()), Some(13));
+        assert_eq!(ready(busy, |it| it.seconds = 1), Some(8));
         let beside_greedy = Load::closed(24, 4).beside(Some(1000));
-        assert_eq!(ready(beside_greedy, |_| ()), Some(13));
+        assert_eq!(ready(beside_greedy, |it| it.seconds = 1), Some(8));
         // From here on, the first files are used again.
         assert_eq!(ready(busy, |experiment| experiment.seconds = 600), Some(14));
         let mut library = plan(busy, |experiment| experiment.seconds = 20);
         library.subject.system = System::RaftRs;
-        assert_eq!(library.segments_at_start(), Some(26), "it uses none again");
+        assert_eq!(library.segments_at_start(), Some(45), "it uses none again");
         library.seconds = 5;
         assert_eq!(
             library.segments_at_start(),
-            Some(18),
+            Some(25),
             "it has some to spare"
         );
         assert_eq!(ready(Load::open(1000, 4), |_| ()), None);
-        // Two are ready behind the second one.
-        assert_eq!(ready(Load::closed(64, 4), |_| ()), Some(4));
+        // Two are ready behind the last one.
+        assert_eq!(ready(Load::closed(64, 4), |_| ()), Some(6));
         // The replicas share a disk, and none has more than its part of it.
         let many = ready(Load::closed(65_536, 4), |experiment| {
             experiment.replicas = 9
         });
-        assert_eq!(many, Some(9));
+        assert_eq!(many, Some(13));
         let small_disks = ready(busy, |experiment| {
             experiment.faults = vec![RequestedFault {
                 fault: "power-cut leader at 1s".parse().expect("a fault"),

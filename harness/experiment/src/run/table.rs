@@ -17,6 +17,7 @@ use synod_records::links_report::{LinksReport, Passed};
 use synod_records::load_result::KindLatencies;
 use synod_records::machine_use::MachineUse;
 use synod_records::minute::Taken;
+use synod_records::system::System;
 
 use crate::experiment::Plan;
 use crate::run::punctuality::BUSY_SHARE_MAX;
@@ -202,9 +203,13 @@ fn cost_rows(rows: &mut Rows, result: &RunResult) {
         );
     }
     if result.had_new_log_files() {
+        let remedy = match result.system.is(System::Synod) {
+            true => "after a longer --warmup, it uses old ones again",
+            false => "it is never trimmed, so try fewer --seconds",
+        };
         rows.row(
             "log",
-            "wrote to new files, which takes longer than to use old ones again: a longer run is faster",
+            &format!("made new files, which slowed it down: {remedy}"),
         );
     }
     if let Some(report) = &result.link_report {

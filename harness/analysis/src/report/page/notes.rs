@@ -102,7 +102,7 @@ fn flags(view: &View<'_>) -> Vec<String> {
     }
 }
 
-/// Runs whose log was slower than it would have been later.
+/// Runs whose logs outgrew the files that were prepared for them.
 pub fn new_log_files(view: &View<'_>) -> Option<String> {
     let runs = || view.entries.iter().flat_map(|entry| &entry.loaded.runs);
     let early = runs().filter(|run| run.result.had_new_log_files());
@@ -113,7 +113,7 @@ pub fn new_log_files(view: &View<'_>) -> Option<String> {
         (early, all) => format!("{early} of {all} runs"),
     };
     Some(format!(
-        "{which} wrote to new files of the log, which takes longer than to use old ones again: a longer run is faster"
+        "{which} made new log files beside the load, which costs throughput and adds to the tails"
     ))
 }
 
