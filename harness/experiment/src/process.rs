@@ -17,8 +17,8 @@ use synod_process::log::last_line;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-/// How long a process may take to end after SIGTERM before it is killed.
-const TERMINATE_MAX: Duration = Duration::from_secs(5);
+/// How long a process may take to end after SIGTERM before it is killed. A replica may need three seconds to hand over, and three for its disk.
+const TERMINATE_MAX: Duration = Duration::from_secs(7);
 const END_POLL: Duration = Duration::from_millis(2);
 
 pub struct Process {

@@ -38,7 +38,7 @@ use crate::turn_watch::TurnWatch;
 
 /// A disk may take so long for what was written last. Whoever told the replica to end waits for it.
 const FINISH_MAX: Duration = Duration::from_secs(3);
-/// The same for a handover, however long the paths are. Our own tools kill a replica five seconds after they have told it to end.
+/// The same for a handover, however long the paths are. Our own tools kill a replica seven seconds after they have told it to end.
 const RETIRE_MAX: Duration = Duration::from_secs(3);
 /// Snapshots may be abandoned every second for as long as a load lasts.
 const WARNING_PAUSE_NS: u64 = 60_000_000_000;
