@@ -64,7 +64,7 @@ synod_engine::define_metrics! {
     HANDSHAKE_FAILURES: Counter, Times;
     /// Callers that had to prove their address first.
     HANDSHAKES_ASKED_FOR_PROOF: Counter, Times;
-    /// Callers that got no answer because too many handshakes were under way, or because they had called again.
+    /// Callers that got no answer because too many handshakes were under way, they had called again, or their packet could not be read.
     HANDSHAKES_IGNORED: Counter, Times;
     /// Handshakes begun with callers, each of which takes about a millisecond.
     HANDSHAKES_BEGUN: Counter, Times;

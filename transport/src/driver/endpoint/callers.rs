@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quinn_proto::{ConnectError, ConnectionHandle, Incoming};
+use quinn_proto::{ConnectError, ConnectionError, ConnectionHandle, Incoming};
 use synod_engine::ids::ReplicaId;
 
 use super::Endpoint;
@@ -202,12 +202,18 @@ impl Endpoint {
                 connection.fragmentation = fragmentation;
                 connection.limit = Some((now + timeout, timeout));
             }
-            Err(error) => {
-                if let Some(transmit) = error.response {
-                    self.respond(transmit, response);
+            Err(error) => match (error.response, error.cause) {
+                // It can't be decrypted, as when it comes after its handshake has ended. That says nothing about the caller's certificate.
+                (None, ConnectionError::TransportError(_)) => {
+                    self.counters.handshakes_ignored.add(1)
                 }
-                self.note_failed(address, &error.cause.into());
-            }
+                (transmit, cause) => {
+                    if let Some(transmit) = transmit {
+                        self.respond(transmit, response);
+                    }
+                    self.note_failed(address, &cause.into());
+                }
+            },
         }
     }
 

@@ -65,3 +65,14 @@ fn a_caller_waits_longer_for_the_hello_than_for_tls() {
     world.run(10 * round_trip, false);
     world.expect_links();
 }
+
+/// On a long path, the last packets of a call that was withdrawn arrive when its keys are forgotten.
+#[test]
+fn a_first_packet_that_cannot_be_read_is_no_failed_handshake() {
+    let mut world = World::new(2, 20);
+    world.run(SECOND, false);
+    world.call_unreadably(0, 1);
+    world.run(SECOND, false);
+    assert_eq!(world.sum(|it| it.handshake_failures.get()), 0);
+    assert_eq!(world.sum(|it| it.handshakes_ignored.get()), 1);
+}

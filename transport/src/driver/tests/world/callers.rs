@@ -41,16 +41,25 @@ impl World {
     }
 
     fn call(&mut self, at: usize, mut first: FirstPackets, all: impl Iterator<Item = SocketAddr>) {
-        let endpoint = self.endpoint(at);
         for from in all {
-            let bytes = first.write();
-            endpoint.receive(Received {
-                from,
-                to: None,
-                ecn: None,
-                datagram_bytes: bytes.len(),
-                bytes: bytes[..].into(),
-            });
+            self.call_with(at, from, &first.write());
         }
+    }
+
+    /// A first packet whose tag is wrong.
+    pub fn call_unreadably(&mut self, at: usize, peer: usize) {
+        let mut bytes = FirstPackets::new(1).write().to_vec();
+        *bytes.last_mut().expect("it is a packet") ^= 1;
+        self.call_with(at, address(peer), &bytes);
+    }
+
+    fn call_with(&mut self, at: usize, from: SocketAddr, bytes: &[u8]) {
+        self.endpoint(at).receive(Received {
+            from,
+            to: None,
+            ecn: None,
+            datagram_bytes: bytes.len(),
+            bytes: bytes.into(),
+        });
     }
 }
