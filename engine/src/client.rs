@@ -4,6 +4,7 @@
 mod allowance;
 mod config;
 mod event;
+mod latency;
 mod queries;
 mod routing;
 mod runs;

@@ -21,7 +21,7 @@ pub struct SessionConfig {
     /// which is [`REQUEST_BYTES_MAX`](super::REQUEST_BYTES_MAX) by default.
     pub request_bytes_max: usize,
     /// If nothing comes back for this long, the oldest request is resent. A long one has at least the time that it takes at 4 Mbit/s.
-    /// Soon after a late reply, the time is doubled.
+    /// Soon after a late reply, the time is doubled. Where answers keep being slow, it is twice their latency, up to four seconds.
     pub retry_after_ns: u64,
     /// If a command is not answered within this time, it is reported as late.
     pub deadline_ns: u64,

@@ -93,6 +93,7 @@ impl PendingQueries {
         skip_items(&mut answers.replies, seen);
         answers.first = acknowledged;
         answers.count -= seen;
+        self.runs.note_answer(now);
         self.forget(end);
         self.wait_from(now);
         self.refused_since = None;

@@ -9,6 +9,8 @@ use crate::wire::client::{
 };
 use crate::wire::{FRAME_PREFIX_BYTES, Frame, slow_transfer_ns};
 
+use super::latency::Latency;
+
 /// Maximum bytes of a request with its header, if the replicas have their default limit.
 pub const REQUEST_BYTES_MAX: usize = 512 * 1024;
 /// Maximum bytes of unanswered commands, which are kept so that they can be resent.
@@ -38,6 +40,7 @@ pub struct Runs {
     acknowledged: CommandNumber,
     /// The number of the next command to be submitted.
     next: CommandNumber,
+    latency: Latency,
 }
 
 impl Run {
@@ -55,6 +58,7 @@ impl Runs {
             expired: 0,
             acknowledged: first,
             next: first,
+            latency: Latency::default(),
         }
     }
 
@@ -82,10 +86,19 @@ impl Runs {
         self.runs.iter()
     }
 
-    /// How long to wait for an answer: `usual_ns`, unless the oldest run may take longer to arrive. A copy would only queue up behind it.
+    /// How long to wait for an answer: `usual_ns`, unless answers have lately been slow, or the oldest run may take longer to arrive.
+    /// A copy would only queue up behind it.
     pub fn patience_ns(&self, usual_ns: u64) -> u64 {
         let bytes = self.iter().next().map_or(0, |run| run.commands.len());
+        let usual_ns = usual_ns.max(self.latency.patience_ns());
         usual_ns.max(slow_transfer_ns(bytes))
+    }
+
+    /// The oldest run is being answered.
+    pub fn note_answer(&mut self, now: Time) {
+        if let Some(run) = self.runs.get(0) {
+            self.latency.note(now, run.submitted);
+        }
     }
 
     pub fn append(&mut self, now: Time, commands: Bytes, count: u32) -> CommandNumber {

@@ -403,3 +403,38 @@ fn replies_to_another_session_answer_nothing() {
     client.on_message(Time(0), ReplicaId(1), other);
     assert_eq!(client.outstanding(), 1);
 }
+
+/// Sends three commands at a time, or three queries in this mode. Returns whether it grew impatient before each group was answered.
+fn impatience<const N: usize>(reads: Option<ReadMode>, latencies_ms: [u64; N]) -> [bool; N] {
+    let mut client = opened(config(reads.unwrap_or(ReadMode::Quorum)));
+    let mut now = Time(0);
+    latencies_ms.map(|latency_ms| {
+        now = now.plus(60_000 * MS);
+        let answers = [(); 3].map(|()| match reads {
+            Some(_) => answer(client.query(now, ONE, 1).unwrap().0),
+            None => reply(client.submit(now, ONE, 1).unwrap()),
+        });
+        sent(&mut client, now);
+        let before = client.counters().retries;
+        now = now.plus(latency_ms * MS);
+        client.tick(now);
+        for answer in answers {
+            client.on_message(now, ReplicaId(1), answer);
+        }
+        client.counters().retries > before
+    })
+}
+
+#[test]
+fn patience_follows_the_time_that_answers_take() {
+    for reads in [None, Some(ReadMode::Quorum), Some(ReadMode::Follower)] {
+        let long_path = impatience(reads, [1_200, 1_200, 1_200, 2_399, 2_400]);
+        assert_eq!(long_path, [true, true, false, false, true], "{reads:?}");
+        let outage = impatience(reads, [1, 3_000, 500]);
+        assert_eq!(outage, [false, true, true], "{reads:?}");
+        let short_again = impatience(reads, [1_200, 1_200, 1, 500]);
+        assert_eq!(short_again, [true, true, false, true], "{reads:?}");
+        let longest = impatience(reads, [9_000, 9_000, 3_999, 4_000]);
+        assert_eq!(longest, [true, true, false, true], "{reads:?}");
+    }
+}

@@ -54,7 +54,7 @@ pub use self::query::Answer;
 pub use self::replicated::PendingReply;
 pub use synod_engine::client::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX, SessionError};
 
-/// If nothing comes back for this long, the oldest request is resent. One of more than 250 kB has longer.
+/// If nothing comes back for this long, the oldest request is resent. One of more than 250 kB has longer, and so has any on a slow path.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// How long [`Client::close`] waits until the replicas know.
 const CLOSE_WAIT: Duration = Duration::from_millis(300);

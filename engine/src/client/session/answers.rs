@@ -70,6 +70,7 @@ impl Session {
     }
 
     fn acknowledge(&mut self, now: Time, end: CommandNumber, count: u64) {
+        self.runs.note_answer(now);
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
         self.allowance.on_answered(count);
