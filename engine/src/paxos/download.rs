@@ -11,6 +11,8 @@ pub struct Download {
     source: ReplicaId,
     part_bytes: u32,
     pub parts_ahead: u64,
+    /// How long a part may take because of the distance to the source.
+    pub cold_ns: u64,
     /// The snapshot, which is unknown until the first part arrives.
     snapshot: Option<SnapshotInfo>,
     /// Every byte before this offset has arrived.
@@ -45,6 +47,7 @@ impl Download {
             source,
             part_bytes,
             parts_ahead: SNAPSHOT_PARTS_AHEAD,
+            cold_ns: 0,
             snapshot: None,
             received: 0,
             asked: 0,
@@ -146,7 +149,9 @@ impl Download {
             (true, _) => config.timers.retransmit_ns,
             // It is given up then.
             (false, Some(patience_ns)) => patience_ns,
-            (false, None) => config.timers.retransmit_ns + part_ns(&config.limits),
+            (false, None) => {
+                (config.timers.retransmit_ns + part_ns(&config.limits)).max(self.cold_ns)
+            }
         }
     }
 

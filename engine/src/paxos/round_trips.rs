@@ -12,6 +12,8 @@ pub(crate) const NEAR_NS: u64 = 5_000_000;
 const LONGEST_NS: u64 = 10_000_000_000;
 /// A peer is waited for at least so many round trips. Each loss in a row holds up its heartbeats for about one.
 const ROUND_TRIPS_IN_TIMEOUT: u64 = 3;
+/// So many round trips pass until a link that was idle has carried a long message.
+const COLD_ROUND_TRIPS: u64 = 6;
 
 /// The round trip to each peer, as the network has last reported it. One that it has never reported is zero.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,9 +33,14 @@ impl RoundTrips {
         self.get(peer).shortest_ns.min(LONGEST_NS)
     }
 
-    /// That of the farthest voter.
-    pub fn longest_ns(&self, config: &Config) -> u64 {
-        let each = config.voters.iter().map(|voter| self.ns(voter));
+    /// How long a message to or from this peer may take because the window of their link still has to grow.
+    pub fn cold_ns(&self, peer: ReplicaId) -> u64 {
+        COLD_ROUND_TRIPS * self.ns(peer)
+    }
+
+    /// The same for the farthest voter.
+    pub fn longest_cold_ns(&self, config: &Config) -> u64 {
+        let each = config.voters.iter().map(|voter| self.cold_ns(voter));
         each.max().unwrap_or(0)
     }
 

@@ -7,9 +7,6 @@ use crate::paxos::fetches::FetchRange;
 
 use super::{Replica, Role};
 
-/// So many round trips pass until a link that was idle has carried an answer of the usual length.
-pub(super) const COLD_ROUND_TRIPS: u64 = 6;
-
 impl Replica {
     pub(super) fn on_chosen(
         &mut self,
@@ -192,7 +189,7 @@ impl Replica {
                 return false;
             }
         }
-        let earliest = now.plus(COLD_ROUND_TRIPS * self.election.round_trips.ns(source));
+        let earliest = now.plus(self.election.round_trips.cold_ns(source));
         let until = self.fetches.wait(now, &self.config).max(earliest);
         self.fetches.asked(question, source, until);
         self.counters.fetches_sent += 1;

@@ -11,7 +11,6 @@ use crate::paxos::candidate::{Candidate, Phase1};
 use crate::paxos::election::Candidacy;
 use crate::paxos::leader::Leader;
 
-use super::catch_up::COLD_ROUND_TRIPS;
 use super::{Replica, Role};
 
 impl Replica {
@@ -381,7 +380,7 @@ impl Replica {
         let timers = &self.config.timers;
         let hopeless = if fetching {
             // The first answer has to wait until its link has grown.
-            let cold_ns = COLD_ROUND_TRIPS * self.election.round_trips.longest_ns(&self.config);
+            let cold_ns = self.election.round_trips.longest_cold_ns(&self.config);
             self.learner.behind_ns(now) >= self.timeout_ns() + cold_ns
         } else if candidate.announced {
             now.since(candidate.since) >= self.election.patience_ns(&self.config)
@@ -400,7 +399,9 @@ impl Replica {
     /// chosen. It has been waiting for the latter for `waiting_ns`.
     pub(super) fn on_leader_deadline(&mut self, now: Time, established: bool, waiting_ns: u64) {
         let first_ns = self.config.timers.disk_stall_ns;
-        let patience_ns = self.tenure.patience_ns(now, first_ns);
+        // The links of a successor would have to grow too.
+        let cold_ns = self.election.round_trips.longest_cold_ns(&self.config);
+        let patience_ns = self.tenure.patience_ns(now, first_ns).max(cold_ns);
         if self.persist.unsynced_bytes() < self.config.limits.unsynced_bytes_max / 2 {
             self.tenure.kept_up();
         }

@@ -159,10 +159,11 @@ impl Replica {
 
     /// Whether a snapshot is being downloaded and the source shows signs of life.
     pub(super) fn is_downloading(&self, now: Time) -> bool {
-        let silence_ns = self.config.timers.election_timeout_ns;
-        self.download
-            .as_ref()
-            .is_some_and(|download| download.is_complete() || download.silent_ns(now) < silence_ns)
+        let round_trips = &self.election.round_trips;
+        self.download.as_ref().is_some_and(|download| {
+            let silence_ns = round_trips.timeout_ns(download.source(), &self.config);
+            download.is_complete() || download.silent_ns(now) < silence_ns
+        })
     }
 
     pub(super) fn begin_download(&mut self, now: Time, source: ReplicaId, out: &mut Output) {
@@ -195,16 +196,16 @@ impl Replica {
             self.end_download(out);
             return self.catch_up(now, 0, out);
         }
+        let (source, round_trips) = (download.source(), &self.election.round_trips);
+        download.cold_ns = round_trips.cold_ns(source);
+        download.parts_ahead = parts_ahead(&self.config.limits, round_trips.ns(source));
         // Another source begins again, so one that is alive gets as long as several parts may take.
-        let mut patience_ns = self.config.timers.election_timeout_ns;
-        if self
-            .election
-            .is_heard_by(now, &self.config, download.source())
-        {
-            patience_ns += SNAPSHOT_PARTS_AHEAD * part_ns(&self.config.limits);
+        let mut patience_ns = round_trips.timeout_ns(source, &self.config);
+        if self.election.is_heard_by(now, &self.config, source) {
+            patience_ns += download.cold_ns + SNAPSHOT_PARTS_AHEAD * part_ns(&self.config.limits);
         }
         if !download.is_complete() && download.silent_ns(now) >= patience_ns {
-            let except = Some(download.source());
+            let except = Some(source);
             let other = self
                 .election
                 .best_source(now, &self.config, commit_index, Slot::ZERO, except)
@@ -218,9 +219,7 @@ impl Replica {
                 return self.fetch_if_behind(now, 0, Slot(u64::MAX), out);
             }
         }
-        let (source, retry_ns) = (download.source(), download.retry_ns(&self.config));
-        download.parts_ahead =
-            parts_ahead(&self.config.limits, self.election.round_trips.ns(source));
+        let retry_ns = download.retry_ns(&self.config);
         while let Some(fetch) = download.ask(now, retry_ns) {
             self.counters.snapshot_parts_asked += 1;
             out.send(source, Message::FetchSnapshot(fetch));
@@ -295,8 +294,9 @@ impl Replica {
             self.optional_downloads.answer(now, held, config)
         });
         let mut download = Download::new(now, from, config.limits.snapshot_part_bytes);
+        let cold_ns = self.election.round_trips.cold_ns(from);
         download.optional_patience_ns = match answer {
-            OfferAnswer::Try => Some(self.fetches.patience_ns(now, config)),
+            OfferAnswer::Try => Some(self.fetches.patience_ns(now, config).max(cold_ns)),
             OfferAnswer::Need => None,
             OfferAnswer::Decline => return,
         };

@@ -1,7 +1,7 @@
 //! With the default timers, a replica waits longer for peers whose round trips are long or unsteady.
 
-use synod_engine::ids::{ReplicaId, Time};
-use synod_engine::message::HeartbeatRole;
+use synod_engine::ids::{ReplicaId, Slot, Time};
+use synod_engine::message::{HeartbeatRole, Message};
 use synod_engine::metrics;
 use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
@@ -9,7 +9,7 @@ use synod_engine::seams::RoundTrip;
 use crate::ballot;
 use crate::one::{MS, One, config, heartbeat, leading, request};
 
-fn measure(one: &mut One, peer: u8, (shortest_ms, overdue_ms): (u64, u64)) {
+pub fn measure(one: &mut One, peer: u8, (shortest_ms, overdue_ms): (u64, u64)) {
     let round_trip = RoundTrip {
         shortest_ns: shortest_ms * MS,
         overdue_ns: overdue_ms * MS,
@@ -161,4 +161,66 @@ fn a_peer_that_was_never_measured_is_not_near() {
         one.stand().round
     });
     assert_eq!(rounds, [1, 2]);
+}
+
+/// Replica 2 has led, and replica 5 is so far away that it misses it only after 1.6 s.
+#[test]
+fn a_quorum_that_has_lost_its_leader_does_not_wait_for_the_last_follower() {
+    let (lost, newer) = (ballot(1, 2), ballot(2, 2));
+    for (leaderless, followed, expected) in [
+        (&[3, 4][..], lost, 300..450),
+        (&[3], lost, 1_600..1_650),
+        // That may be news which the others have not had yet.
+        (&[3, 4], newer, 1_600..1_650),
+    ] {
+        let mut one = One::new(config(5));
+        one.receive(2, leading(lost, 0));
+        let stood = ends_at(&mut one, |one| {
+            for peer in 3..=5 {
+                let said = match leaderless.contains(&peer) || one.now >= 1_600 * MS {
+                    true => heartbeat(lost, HeartbeatRole::Leaderless, 0),
+                    false => heartbeat(followed, HeartbeatRole::Follower, 0),
+                };
+                one.receive(peer, said);
+            }
+            one.count(metrics::ELECTIONS) > 0
+        });
+        assert!(expected.contains(&stood), "{leaderless:?}: {stood}");
+    }
+}
+
+#[test]
+fn a_leader_keeps_its_place_while_a_long_value_crosses_a_link_that_still_grows() {
+    for (round_trip, expected) in [((1, 2), 2_000..2_050), ((600, 600), 3_600..3_650)] {
+        let (mut one, own) = One::established(config(3));
+        measure(&mut one, 2, round_trip);
+        one.step(Input::Entry(request(500_000).into()));
+        one.disk();
+        let ended = ends_at(&mut one, |one| {
+            one.receive(2, heartbeat(own, HeartbeatRole::Follower, 1));
+            !one.replica.serves()
+        });
+        assert!(expected.contains(&ended), "{round_trip:?}: {ended}");
+    }
+}
+
+#[test]
+fn a_part_of_a_snapshot_is_not_requested_again_while_its_link_still_grows() {
+    for (round_trip, expected) in [((1, 2), 700..1_000), ((600, 600), 3_600..3_900)] {
+        let mut one = One::new(config(3));
+        let Message::Heartbeat(mut trimmed) = heartbeat(ballot(1, 2), HeartbeatRole::Follower, 99)
+        else {
+            unreachable!("it is a heartbeat");
+        };
+        trimmed.trim_floor = Slot(90);
+        let repeated = ends_at(&mut one, |one| {
+            for peer in [2, 3] {
+                measure(one, peer, round_trip);
+                one.receive(peer, Message::Heartbeat(trimmed.clone()));
+            }
+            one.count(metrics::SNAPSHOT_PARTS_ASKED) > 1
+        });
+        assert!(expected.contains(&repeated), "{round_trip:?}: {repeated}");
+        assert_eq!(one.count(metrics::DOWNLOADS_BEGUN), 1);
+    }
 }

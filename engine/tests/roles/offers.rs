@@ -9,6 +9,7 @@ use synod_engine::output::Outgoing;
 use synod_engine::replica::Input;
 
 use super::ballot;
+use super::long_paths::measure;
 use super::one::{MS, One, accept, chosen, config, fetch, heartbeat, leading, set};
 
 /// What a slot takes in the log, roughly.
@@ -175,6 +176,18 @@ fn takes_offer(one: &mut One, from: u8) -> bool {
     };
     one.receive(from, Message::SnapshotPart(part));
     one.replica.fetches_snapshot()
+}
+
+#[test]
+fn an_optional_download_lasts_until_a_far_source_can_have_answered() {
+    let mut one = lagging();
+    measure(&mut one, 3, (250, 250));
+    assert!(takes_offer(&mut one, 3));
+    let lasts = [1_400, 200].map(|ms| {
+        wait(&mut one, ms);
+        one.replica.fetches_snapshot()
+    });
+    assert_eq!(lasts, [true, false]);
 }
 
 #[test]
