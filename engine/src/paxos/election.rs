@@ -4,6 +4,7 @@
 //! A replica becomes a candidate only if it hears a quorum, that quorum hears it, and none of the replicas it hears
 //! knows a live leader. Therefore a replica with a broken link to a healthy leader does not disturb anyone, nor does
 //! one that could not lead, and in every partial partition a replica that is able to lead does become a candidate.
+//! Those who still follow a leader that a quorum has lost do not count, since that leader gets nothing chosen.
 //!
 //! A report that the leader's process has ended only shortens the silence after which it is given up, to a little more
 //! than the interval at which a leader is heard. So a false report deposes nobody who is at work.
@@ -13,6 +14,7 @@
 
 mod disks;
 mod sources;
+mod veto;
 
 use crate::config::Config;
 use crate::ids::{Ballot, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
@@ -375,13 +377,6 @@ impl Election {
             let voters: ReplicaSet = heard.filter(|id| config.voters.contains(*id)).collect();
             self.count_connected(now, config, voters) < voters.len()
         })
-    }
-
-    /// Whether any replica that is heard leads, or hears a leader, at `promised` or above. That includes those that still follow this
-    /// replica: their heartbeats may be old ones that a link has held up, and otherwise they learn of its end within a round trip.
-    fn vetoed(&self, now: Time, config: &Config, promised: Ballot) -> bool {
-        let mut heard = self.present(now, config);
-        heard.any(|(_, heartbeat)| heartbeat.ballot >= promised && knows_leader(heartbeat.role))
     }
 
     /// Whether to become a candidate now. If it is time but there is a reason not to, the next check is one heartbeat

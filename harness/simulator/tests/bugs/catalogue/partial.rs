@@ -37,7 +37,7 @@ pub const BUGS: &[Bug] = &[
             "a_leader_that_was_cut_off_does_not_depose_its_successor",
         ),
         &[edit(
-            "engine/src/paxos/election.rs",
+            "engine/src/paxos/election/veto.rs",
             "«heartbeat.ballot >= promised»",
             "heartbeat.ballot >= promised && heartbeat.ballot.replica != config.replica",
         )],

@@ -10,7 +10,7 @@ pub const BUGS: &[Bug] = &[
         "the last heartbeat of a replica that has fallen silent keeps the others from standing",
         LIVENESS,
         &[edit(
-            "engine/src/paxos/election.rs",
+            "engine/src/paxos/election/veto.rs",
             "«»let mut heard = self.present(now, config);",
             "if self.heard_within(now, config, |_| u64::MAX) \
              .any(|(_, last)| last.ballot >= promised && knows_leader(last.role)) { return true; }",
