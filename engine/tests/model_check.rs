@@ -64,6 +64,11 @@ fn a_new_leader_crashes_while_it_takes_over() {
 }
 
 #[test]
+fn the_old_leader_crashes_while_a_new_one_takes_over() {
+    explore(&LEADER_CRASHES, 1_000_000);
+}
+
+#[test]
 fn an_acceptor_crashes_while_the_leader_changes() {
     let states = explore(&ACCEPTOR_CRASHES, 1_800_000).states;
     assert!(
@@ -193,6 +198,11 @@ fn bugs_end_in_disagreement() {
     }
 }
 
+#[test]
+fn the_value_of_a_lower_ballot_ends_in_disagreement() {
+    ends_in_disagreement(Bug::LowestBallotWins, &TWO_RETURNS);
+}
+
 fn ends_in_disagreement(bug: Bug, scope: &Scope) {
     let scope = Scope {
         agreement_only: true,
@@ -204,8 +214,6 @@ fn ends_in_disagreement(bug: Bug, scope: &Scope) {
 #[test]
 #[ignore = "takes minutes and gigabytes; see CONTRIBUTING.md"]
 fn the_larger_scope() {
-    ends_in_disagreement(Bug::LowestBallotWins, &TWO_RETURNS);
-    explore(&LEADER_CRASHES, 1_700_000);
     let everything_travels = Scope {
         name: "handover, Rejects arrive and everything is sent again",
         resends: true,

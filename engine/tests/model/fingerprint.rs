@@ -11,6 +11,7 @@
 //!   of the cache: a history has a few hundred bytes, far below any of these;
 //! - the throttle, which only delays batches, and the rate of slots, which only excuses a lag of hundreds;
 //! - how long a peer has lagged or values have waited, which matters only after a dozen heartbeats;
+//! - how often values were sent again, which only doubles a timer and would make the states endless;
 //! - whether a gap was reported, where the report is lost and the network repeats every Accept anyway;
 //! - record numbers, but for their distance from what is durable;
 //! - the highest round seen, in a replica that never stands;
@@ -198,7 +199,7 @@ impl Cut {
             && match name {
                 "config" | "counters" | "election" | "held" | "leadership" => true,
                 "announced" | "succession" | "latency" | "keeps_up" | "own" => true,
-                "unacknowledged" | "unacknowledged_bytes" => true,
+                "unacknowledged" | "unacknowledged_bytes" | "resends" => true,
                 "appended_bytes" | "due_at_bytes" | "gathering" | "throttle" => true,
                 "jump" | "drained_for" | "was_full_before" | "slot_rate" => true,
                 "silent_since" | "silence_ns" | "repeated_at" | "lag" | "slowdown" => true,

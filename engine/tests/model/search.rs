@@ -12,6 +12,11 @@ use crate::model::scope::{Bug, REPLICAS, Scope};
 use crate::model::universe::{EMPTY, Move, Step, Universe};
 use crate::model::words;
 
+/// A search ends here, at about ten gigabytes, rather than when the machine has no memory left.
+const STATES_MAX: usize = 100_000_000;
+/// From so many states on, a search tells how far it has come.
+const TOLD_STATES_MIN: usize = 5_000_000;
+
 /// The whole cluster, as numbers of the universe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct State {
@@ -113,11 +118,16 @@ impl Search {
         loop {
             for (state, number) in now.drain(..) {
                 search.expand(state, number)?;
+                assert!(search.seen.len() < STATES_MAX, "too many states: {scope:?}");
             }
             if search.next.is_empty() {
                 break;
             }
             depth += 1;
+            let states = search.seen.len();
+            if states >= TOLD_STATES_MIN {
+                println!("{}: {states} states at depth {depth}", scope.name);
+            }
             std::mem::swap(&mut now, &mut search.next);
         }
         let (local_states, local_steps) = search.universe.sizes();

@@ -1,11 +1,11 @@
 //! Messages that arrive other than they were sent: bugs put around the product, to see that the search finds them.
 
-use synod_engine::ids::Ballot;
+use synod_engine::ids::{Ballot, ReplicaId};
 use synod_engine::message::{Accept, Accepted, AcceptedValue, Message, Promise};
 
 use crate::model::node::{Event, Node, Sent, peers};
 use crate::model::property::Violation;
-use crate::model::scope::{Bug, Scope};
+use crate::model::scope::{Bug, REPLICAS, Scope};
 use crate::model::universe::Envelope;
 
 pub fn deliver(
@@ -42,7 +42,9 @@ fn tampered(bug: Bug, node: &Node, message: &Message) -> Message {
             ..promise
         }),
         (Bug::LowestBallotWins, Message::Promise(promise)) => Message::Promise(Promise {
-            accepted: promise.accepted.iter().map(turned_over).collect(),
+            accepted: (promise.accepted.iter())
+                .map(|it| turned_over(it, promise.ballot))
+                .collect(),
             ..promise
         }),
         (Bug::AcceptTakenForChosen, Message::Accept(accept)) => Message::Accept(Accept {
@@ -53,12 +55,12 @@ fn tampered(bug: Bug, node: &Node, message: &Message) -> Message {
     }
 }
 
-/// The same value with the order of the ballots turned over.
-fn turned_over(accepted: &AcceptedValue) -> AcceptedValue {
+/// The same value with the order of the ballots turned over. They stay below the promise, which would otherwise be refused.
+fn turned_over(accepted: &AcceptedValue, promised: Ballot) -> AcceptedValue {
     AcceptedValue {
         ballot: Ballot {
-            round: 100 - accepted.ballot.round,
-            ..accepted.ballot
+            round: promised.round - accepted.ballot.round,
+            replica: ReplicaId(REPLICAS + 1 - accepted.ballot.replica.0),
         },
         ..accepted.clone()
     }
