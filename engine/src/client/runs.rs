@@ -160,6 +160,8 @@ impl Runs {
         let run = &mut self.runs[self.expired];
         run.expired = true;
         self.expired += 1;
+        // With a patience beyond their deadline, one query after the other would expire at a silent replica.
+        self.latency = Latency::default();
         Some((run.first, run.count))
     }
 

@@ -438,3 +438,24 @@ fn patience_follows_the_time_that_answers_take() {
         assert_eq!(longest, [true, true, false, true], "{reads:?}");
     }
 }
+
+#[test]
+fn a_replica_that_was_slow_and_has_fallen_silent_is_left_although_queries_expire_first() {
+    let mut client = opened(SessionConfig {
+        deadline_ns: 2_000 * MS,
+        ..config(ReadMode::Stale)
+    });
+    let wishes = [1, 2, 3, 4].map(|number| {
+        let now = Time(number * 2_000 * MS);
+        client.tick(now);
+        client.query(now, ONE, 1).unwrap();
+        sent(&mut client, now);
+        let later = now.plus(1_500 * MS);
+        client.tick(later);
+        if number <= 2 {
+            client.on_message(later, ReplicaId(1), answer(number));
+        }
+        client.take_wish_for_others()
+    });
+    assert_eq!(wishes, [true, true, false, true]);
+}
