@@ -7,7 +7,7 @@ use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
 
 use crate::ballot;
-use crate::one::{MS, One, config, heartbeat, leading, request};
+use crate::one::{MS, One, config, heartbeat, leading, request, set};
 
 pub fn measure(one: &mut One, peer: u8, (shortest_ms, overdue_ms): (u64, u64)) {
     let round_trip = RoundTrip {
@@ -163,29 +163,40 @@ fn a_peer_that_was_never_measured_is_not_near() {
     assert_eq!(rounds, [1, 2]);
 }
 
-/// Replica 2 has led, and replica 5 is so far away that it misses it only after 1.6 s.
+/// Replica 2 has led, and its port is said to be closed. The other followers miss it only after 1.6 s.
 #[test]
 fn a_quorum_that_has_lost_its_leader_does_not_wait_for_the_last_follower() {
     let (lost, newer) = (ballot(1, 2), ballot(2, 2));
-    for (leaderless, followed, expected) in [
-        (&[3, 4][..], lost, 300..450),
-        (&[3], lost, 1_600..1_650),
-        // That may be news which the others have not had yet.
-        (&[3, 4], newer, 1_600..1_650),
+    for (leaderless, they_hear, followed, expected) in [
+        (&[3, 4][..], set(&[1]), lost, 300..450),
+        (&[3], set(&[1]), lost, 1_600..1_650),
+        // They have only had a hint.
+        (&[3, 4], set(&[1, 2]), lost, 1_600..1_650),
+        // That may be news which they have not had yet.
+        (&[3, 4], set(&[1]), newer, 1_600..1_650),
     ] {
         let mut one = One::new(config(5));
         one.receive(2, leading(lost, 0));
+        one.step(Input::PeerGone(ReplicaId(2)));
+        let Message::Heartbeat(mut searching) = heartbeat(lost, HeartbeatRole::Leaderless, 0)
+        else {
+            unreachable!("it is a heartbeat");
+        };
+        searching.heard_from = they_hear;
         let stood = ends_at(&mut one, |one| {
             for peer in 3..=5 {
                 let said = match leaderless.contains(&peer) || one.now >= 1_600 * MS {
-                    true => heartbeat(lost, HeartbeatRole::Leaderless, 0),
+                    true => Message::Heartbeat(searching.clone()),
                     false => heartbeat(followed, HeartbeatRole::Follower, 0),
                 };
                 one.receive(peer, said);
             }
             one.count(metrics::ELECTIONS) > 0
         });
-        assert!(expected.contains(&stood), "{leaderless:?}: {stood}");
+        assert!(
+            expected.contains(&stood),
+            "{leaderless:?} {they_hear:?}: {stood}"
+        );
     }
 }
 
