@@ -262,7 +262,7 @@ impl Election {
     /// After an unsuccessful leadership, the other replicas get enough time to notice, to elect another leader, and to
     /// give up on that one as well if it also makes no progress. Otherwise two such leaders could alternate forever.
     pub fn retire(&mut self, now: Time, config: &Config) {
-        let next_one_ns = 2 * config.timers.disk_stall_ns;
+        let next_one_ns = 2 * self.round_trips.progress_ns(config);
         let until = now.plus(config.timers.election_timeout_ns.max(next_one_ns));
         self.defer_campaign(until, config);
     }

@@ -15,6 +15,7 @@ use crate::message::{FetchSnapshot, SNAPSHOT_PART_BYTES_MAX, SnapshotInfo};
 use crate::output::PartForPeer;
 
 use super::log_extent::LogExtent;
+use super::round_trips::RoundTrips;
 
 /// Nothing is retained for a peer after this many election timeouts without progress.
 const PIN_TIMEOUTS: u64 = 10;
@@ -200,7 +201,13 @@ impl Retention {
     }
 
     /// Slots below the returned one are not needed here, nor by a peer that is catching up from a snapshot.
-    pub fn floor(&mut self, now: Time, config: &Config, appended_bytes: u64) -> Slot {
+    pub fn floor(
+        &mut self,
+        now: Time,
+        config: &Config,
+        round_trips: &RoundTrips,
+        appended_bytes: u64,
+    ) -> Slot {
         let kept_bytes = config.limits.log_kept_bytes;
         let oldest_pin = self.pins.iter().map(|pin| pin.slot).min();
         let beyond = self.log.last_before(kept_bytes, appended_bytes, oldest_pin);
@@ -208,12 +215,12 @@ impl Retention {
             return Slot(1);
         };
         let floor = self.complete[older].slot.min(beyond).next();
-        let longest = PIN_TIMEOUTS * config.timers.election_timeout_ns;
         let pinned = self.pins.len();
         let (newest, bytes_max) = (self.newest().slot, config.limits.snapshot_pin_bytes_max);
         self.pins.retain(|pin| {
             // What the peer has fetched meanwhile is not kept for it.
             let lacking_bytes = || self.log.bytes_from(pin.slot.next(), newest, appended_bytes);
+            let longest = PIN_TIMEOUTS * round_trips.timeout_ns(pin.peer, config);
             now.since(pin.at) < longest
                 && (appended_bytes - pin.since_bytes <= bytes_max || lacking_bytes() <= bytes_max)
         });

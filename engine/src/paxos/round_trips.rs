@@ -44,6 +44,12 @@ impl RoundTrips {
         each.max().unwrap_or(0)
     }
 
+    /// How long a leader may get nothing chosen, unless it has reason to be more patient. The links of a successor would have to grow too.
+    pub fn progress_ns(&self, config: &Config) -> u64 {
+        self.longest_cold_ns(config)
+            .max(config.timers.disk_stall_ns)
+    }
+
     /// How long this peer may be silent, or take to answer.
     pub fn timeout_ns(&self, peer: ReplicaId, config: &Config) -> u64 {
         let needed_ns = ROUND_TRIPS_IN_TIMEOUT * self.overdue_ns(peer, config);

@@ -399,9 +399,8 @@ impl Replica {
     /// chosen. It has been waiting for the latter for `waiting_ns`.
     pub(super) fn on_leader_deadline(&mut self, now: Time, established: bool, waiting_ns: u64) {
         let first_ns = self.config.timers.disk_stall_ns;
-        // The links of a successor would have to grow too.
-        let cold_ns = self.election.round_trips.longest_cold_ns(&self.config);
-        let patience_ns = self.tenure.patience_ns(now, first_ns).max(cold_ns);
+        let progress_ns = self.election.round_trips.progress_ns(&self.config);
+        let patience_ns = self.tenure.patience_ns(now, progress_ns);
         if self.persist.unsynced_bytes() < self.config.limits.unsynced_bytes_max / 2 {
             self.tenure.kept_up();
         }
@@ -467,7 +466,8 @@ impl Replica {
     /// Steps down in favour of any other replica that can lead.
     fn retire(&mut self, now: Time, why: LeaderEnd) {
         self.step_down(now, why);
-        self.tenure.gave_way(now, self.config.timers.disk_stall_ns);
+        let progress_ns = self.election.round_trips.progress_ns(&self.config);
+        self.tenure.gave_way(now, progress_ns);
         self.election.retire(now, &self.config);
     }
 

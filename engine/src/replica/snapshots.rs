@@ -63,7 +63,8 @@ impl Replica {
             return;
         }
         let appended = self.persist.appended_bytes();
-        let floor = self.retention.floor(now, &self.config, appended);
+        let (config, round_trips) = (&self.config, &self.election.round_trips);
+        let floor = self.retention.floor(now, config, round_trips, appended);
         if floor > self.retention.recorded_floor() {
             self.raise_floor(now, floor, out);
         }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::seams::RoundTrip;
 
 const PEER: ReplicaId = ReplicaId(3);
 
@@ -39,7 +40,9 @@ fn with(slots: &[u64]) -> Retention {
 
 /// `bytes` count from when the log was so long that snapshots alone decide.
 fn floor(retention: &mut Retention, now: u64, bytes: u64) -> u64 {
-    retention.floor(Time(now), &config(), 2_000 + bytes).0
+    retention
+        .floor(Time(now), &config(), &RoundTrips::default(), 2_000 + bytes)
+        .0
 }
 
 fn newest() -> FetchSnapshot {
@@ -67,7 +70,7 @@ fn the_log_keeps_its_length_though_snapshots_cover_it() {
     for (slot, bytes) in (1..=20).zip((250..).step_by(250)) {
         retention.begun(&config().limits, bytes);
         retention.taken(info(slot, 10));
-        let floor = retention.floor(Time(0), &config(), bytes);
+        let floor = retention.floor(Time(0), &config(), &RoundTrips::default(), bytes);
         assert_eq!(floor.0, slot.saturating_sub(8) + 1, "at {bytes}");
         assert_eq!(retention.drop_old().0, (slot - 1).max(1));
         assert!(retention.complete.len() <= 2);
@@ -90,7 +93,7 @@ fn short_lives_do_not_let_the_log_grow() {
         retention.begun(&config().limits, 400);
         retention.taken(info(life, 10));
         retention.drop_old();
-        let next = retention.floor(Time(0), &config(), 500);
+        let next = retention.floor(Time(0), &config(), &RoundTrips::default(), 500);
         if next > retention.recorded_floor() {
             retention.trimming(Lsn(life), next);
         }
@@ -176,6 +179,10 @@ fn trap_31_what_a_peer_needs_behind_its_snapshot_is_pinned_within_bounds() {
     // It is given up if it is silent or too much WAL has accumulated.
     let timeout = config().timers.election_timeout_ns;
     assert_eq!(floor(&mut pinned(), PIN_TIMEOUTS * timeout, 100), 13);
+    // A far one asks less often.
+    let (mut far, later) = (RoundTrips::default(), Time(PIN_TIMEOUTS * timeout));
+    far.set(PEER, RoundTrip::steady(2 * timeout));
+    assert_eq!(pinned().floor(later, &config(), &far, 2_100), Slot(10));
     assert_eq!(floor(&mut pinned(), 2, 5_100), 10);
     let mut expired = pinned();
     assert_eq!(floor(&mut expired, 2, 5_101), 13);
@@ -203,7 +210,7 @@ fn a_peer_that_catches_up_is_given_up_by_what_it_lacks_and_not_by_what_was_writt
         }
         let held = Slot(slot.saturating_sub(40).min(160));
         retention.observe_peer(now, PEER, held);
-        let floor = retention.floor(now, &config, appended);
+        let floor = retention.floor(now, &config, &RoundTrips::default(), appended);
         assert_eq!(
             floor <= held.max(Slot(10)).next(),
             slot <= 210,
