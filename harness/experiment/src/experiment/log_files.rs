@@ -19,7 +19,7 @@ const SLOTS_PER_S: u64 = 4_000;
 const DISK_BYTES_PER_S: u64 = 1 << 30;
 /// What the log has for a command beside its payload.
 const OVERHEAD_BYTES: u64 = 16;
-/// What is prepared on one disk for logs that are never trimmed. It lasts eight seconds at that rate.
+/// What is prepared on one disk for logs that are never trimmed. Three of them fill it in eight seconds at that rate.
 const GROWING_BYTES_MAX: u64 = 8 << 30;
 /// No replica may have more.
 const SEGMENTS_MAX: usize = 64;

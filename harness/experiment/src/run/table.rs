@@ -203,13 +203,13 @@ fn cost_rows(rows: &mut Rows, result: &RunResult) {
         );
     }
     if result.had_new_log_files() {
-        let remedy = match result.system.is(System::Synod) {
+        let why = match result.system.is(System::Synod) {
             true => "after a longer --warmup, it uses old ones again",
-            false => "it is never trimmed, so try fewer --seconds",
+            false => "it is never trimmed, and outgrows those that are prepared",
         };
         rows.row(
             "log",
-            &format!("made new files, which slowed it down: {remedy}"),
+            &format!("made new files, which slowed it down: {why}"),
         );
     }
     if let Some(report) = &result.link_report {
