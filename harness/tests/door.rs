@@ -249,7 +249,9 @@ fn the_default_follows_a_narrow_network_and_trains_are_long() {
         let count = &result["replica_counters"][metric.name];
         count.as_f64().expect("counted")
     };
-    let per_train = counted(metrics::LINK_SENT_PACKETS) / counted(metrics::LINK_SENT_TRAINS);
+    // One packet of QUIC may travel as many fragments, so the bytes tell how many the network carries.
+    let per_train =
+        counted(metrics::DATA_SENT_BYTES) / 1_472.0 / counted(metrics::LINK_SENT_TRAINS);
     println!("{per_train:.1} packets per train");
     // Acknowledgements travel alone; trains of one packet everywhere were the fault.
     assert!(per_train > 2.0, "{per_train} packets per train");
