@@ -289,10 +289,10 @@ def polling(runs):
 # Name, what it is, minutes, and how it is measured.
 ROWS = [
     ("ethernet-128", "ethernet (MTU 1500), 128 B, 1,024 outstanding", 13, ethernet(128, {"tcp": 1.1, "tls": 1.3})),
-    ("ethernet-1k", "ethernet (MTU 1500), 1 KiB, 1,024 outstanding", 16, ethernet(1024, {"tcp": 0.85, "tls": 1.05})),
+    ("ethernet-1k", "ethernet (MTU 1500), 1 KiB, 1,024 outstanding", 19, ethernet(1024, {"tcp": 0.85, "tls": 1.05})),
     ("loopback-64", "loopback, 128 B, 64 outstanding", 5, loopback(64, 1.4, 3.5)),
     ("loopback-1024", "loopback, 128 B, 1,024 outstanding", 7, loopback(1024, 1.35, 0.75)),
-    ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 9, loopback(16384, 1.25, 0.5)),
+    ("loopback-16384", "loopback, 128 B, 16,384 outstanding", 11, loopback(16384, 1.25, 0.5)),
     ("without-quic", "loopback, the same engine over plaintext TCP", 4, without_quic),
     ("bound", "loopback, a protocol that costs nothing", 10, bound),
     ("disk", "the disk by itself, with the bytes of three replicas", 8, disk),
