@@ -234,6 +234,7 @@ mod tests {
         }
         assert_eq!(store.fetches.borrow().len(), 1);
         assert_eq!(store.fetches.borrow()[0].through, Slot(4));
+        store.fetch(&mut Output::new(Lsn(6)));
         let values = vec![Value::from_static(b"read"); 3];
         let from = Slot(2);
         assert!(store.fetched(WalRead { from, values }).is_some());

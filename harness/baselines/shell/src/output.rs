@@ -16,7 +16,7 @@ pub struct Output {
 
 impl Output {
     /// `appended` is the last record that the WAL holds.
-    pub(crate) fn new(appended: Lsn) -> Output {
+    pub fn new(appended: Lsn) -> Output {
         Output {
             appended,
             records: Vec::new(),
