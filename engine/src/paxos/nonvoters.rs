@@ -4,6 +4,7 @@
 use crate::config::Config;
 use crate::ids::{Incarnation, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Heartbeat, HeartbeatRole};
+use crate::paxos::round_trips::RoundTrips;
 
 #[derive(Clone, Debug, Default)]
 pub struct NonVoters {
@@ -54,13 +55,13 @@ impl NonVoters {
         (is_fresh && !config.voters.contains(replica)).then_some(heard)
     }
 
-    /// Whether a voter was still heard without its vote a moment ago. Its heartbeats count only once it has learned that it has one.
-    pub fn has_new_voter(&self, now: Time, config: &Config) -> bool {
-        let mut heard = config
-            .voters
-            .iter()
-            .filter_map(|voter| self.heard[usize::from(voter.0)]);
-        heard.any(|heard| now.since(heard.at) < config.timers.election_timeout_ns)
+    /// Whether a voter was still heard without its vote a moment ago. Its heartbeats count only once it has learned that it has one,
+    /// and for that it has to fetch.
+    pub fn has_new_voter(&self, now: Time, config: &Config, round_trips: &RoundTrips) -> bool {
+        config.voters.iter().any(|voter| {
+            let patience_ns = round_trips.timeout_ns(voter, config) + round_trips.cold_ns(voter);
+            self.heard[usize::from(voter.0)].is_some_and(|heard| now.since(heard.at) < patience_ns)
+        })
     }
 
     /// Those that are still heard.

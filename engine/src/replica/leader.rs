@@ -399,7 +399,8 @@ impl Replica {
     /// chosen. It has been waiting for the latter for `waiting_ns`.
     pub(super) fn on_leader_deadline(&mut self, now: Time, established: bool, waiting_ns: u64) {
         let first_ns = self.config.timers.disk_stall_ns;
-        let progress_ns = self.election.round_trips.progress_ns(&self.config);
+        let round_trips = &self.election.round_trips;
+        let progress_ns = round_trips.progress_ns(&self.config);
         let patience_ns = self.tenure.patience_ns(now, progress_ns);
         if self.persist.unsynced_bytes() < self.config.limits.unsynced_bytes_max / 2 {
             self.tenure.kept_up();
@@ -409,7 +410,7 @@ impl Replica {
             self.step_down(now, LeaderEnd::DiskStalled);
             self.election.defer_campaign(now, &self.config);
         } else if !self.election.quorum_connected(now, &self.config)
-            && !self.nonvoters.has_new_voter(now, &self.config)
+            && !self.nonvoters.has_new_voter(now, &self.config, round_trips)
         {
             self.step_down(now, LeaderEnd::Disconnected);
         } else if !established && waiting_ns >= patience_ns {

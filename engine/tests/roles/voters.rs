@@ -13,6 +13,7 @@ use synod_engine::replica::{Input, VoterRefusal};
 use synod_engine::seams::RoundTrip;
 use synod_engine::wire::client::VoterRequest;
 
+use super::long_paths::measure;
 use super::one::{
     MS, One, accept, accepted, config, heartbeat, prepare, promise, request, set, to, value,
 };
@@ -398,13 +399,17 @@ fn a_replica_is_added_only_if_it_hears_every_member_that_works() {
 
 #[test]
 fn a_leader_gives_the_replica_that_it_has_added_time_to_learn_of_its_vote() {
-    let mut one = One::new(config(1));
-    one.at(1_000).tick();
-    one.receive(2, joining(1));
-    change(&mut one, VoterRequest::Add(TWO));
-    assert_eq!(one.replica.config().voters, set(&[1, 2]));
-    for (ms, leads) in [(1_100, true), (1_300, false)] {
-        one.at(ms).tick();
-        assert_eq!(one.replica.leads(), leads, "{ms}");
+    for (round_trip, expected) in [((0, 0), 1_300), ((80, 80), 1_800)] {
+        let mut one = One::new(config(1));
+        one.at(1_000).tick();
+        measure(&mut one, 2, round_trip);
+        one.receive(2, joining(1));
+        change(&mut one, VoterRequest::Add(TWO));
+        assert_eq!(one.replica.config().voters, set(&[1, 2]));
+        let ended = (1_000..3_000).step_by(100).find(|ms| {
+            one.at(*ms).tick();
+            !one.replica.leads()
+        });
+        assert_eq!(ended, Some(expected));
     }
 }
