@@ -1,10 +1,9 @@
 //! A cluster made by hand, as an operator does it: certificates, configuration, replicas, client, WAL tools.
 
-use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
-use synod_node::metrics::{self, Kind};
+use synod_node::metrics;
 
 use crate::common::{Files, directory, run, run_with_input};
 
@@ -198,21 +197,4 @@ fn visitors_leave_no_sessions_behind_and_a_quiet_one_goes_on() {
     assert_eq!(ask("get a"), "1");
     drop(input);
     assert!(quiet.wait().expect("it ends").success());
-}
-
-#[test]
-fn a_replica_reports_what_the_registry_lists_and_nothing_else() {
-    let directory = directory();
-    let files = Files::make(directory.path(), 1);
-    let _replica = files.start(1, true);
-    let status = files.status_of(1).expect("it answers");
-    let reported: BTreeMap<&str, Kind> = status
-        .metrics
-        .iter()
-        .map(|(name, reading)| (name, reading.kind))
-        .collect();
-    // In JSON there are no histograms.
-    let listed = metrics::all().filter(|metric| metric.kind != Kind::Histogram);
-    let listed = listed.map(|metric| (metric.name, metric.kind));
-    assert_eq!(reported, listed.collect());
 }

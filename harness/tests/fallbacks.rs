@@ -6,7 +6,7 @@ use std::net::UdpSocket;
 use nix::sys::socket::{setsockopt, sockopt};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
 use synod_engine::metrics::Metric;
-use synod_node::metrics;
+use synod_node::metrics::{self, Kind};
 
 use crate::common::{Files, SMALL_SEGMENTS, directory, wait_until};
 
@@ -57,6 +57,28 @@ fn a_replica_that_is_refused_io_uring_warns_and_serves() {
             let warns = |line: &str| line.contains("WARN") && line.contains(warning);
             assert!(log().lines().any(warns), "no \"{warning}\" in {}", log());
         }
+    }
+}
+
+#[test]
+fn a_replica_reports_what_the_registry_lists_and_nothing_else() {
+    let uncounted = Some(metrics::UDP_SYSTEM_CALLS.name);
+    for (keys, absent) in [("", None), ("driver = \"quinn\"", uncounted)] {
+        let directory = directory();
+        let files = Files::make(directory.path(), 1);
+        configure(&files, 1, keys);
+        let _replica = files.start(1, true);
+        let status = files.status_of(1).expect("it answers");
+        let reported: BTreeMap<&str, Kind> = status
+            .metrics
+            .iter()
+            .map(|(name, reading)| (name, reading.kind))
+            .collect();
+        // In JSON there are no histograms.
+        let listed = metrics::all()
+            .filter(|metric| metric.kind != Kind::Histogram && Some(metric.name) != absent)
+            .map(|metric| (metric.name, metric.kind));
+        assert_eq!(reported, listed.collect(), "{keys}");
     }
 }
 
