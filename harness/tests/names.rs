@@ -13,7 +13,7 @@ fn replicas_and_clients_find_each_other_by_name() {
         let (own, peers) = toml.split_once("[peers]").expect("a table");
         let mut peers = peers.replace("127.0.0.1", "localhost");
         if id == 1 {
-            // Its table leads to nobody; it is a line in the log, and the other two are a quorum.
+            // Its table leads to nobody; it is a line in the log, and replica 3 invites it.
             let port = files.ports[2];
             peers = peers.replace(
                 &format!("localhost:{port}"),
@@ -27,8 +27,8 @@ fn replicas_and_clients_find_each_other_by_name() {
     let replicas: Vec<_> = (1..=3).map(|id| files.start(id, true)).collect();
     let put = files.client(&["put", "colour", "blue"]);
     assert_eq!(put.code, Some(0), "{}", put.stderr);
-    wait_until("the link of 2 and 3", || {
-        files.counter(3, metrics::LINKS_UP) == Some(1)
+    wait_until("both links of 3", || {
+        files.counter(3, metrics::LINKS_UP) == Some(2)
     });
     let log = || std::fs::read_to_string(files.log(1)).expect("a log");
     wait_until("the name is told", || {

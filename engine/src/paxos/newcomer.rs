@@ -3,23 +3,22 @@
 //! therefore asks its peers in its heartbeats, and has no vote until enough of them have answered:
 //!
 //! - If a peer knows that it has taken part before, it stops, and can return by readmission ([`crate::members`]).
-//! - If a quorum answers and no member of it knows of anything chosen, it gets its vote after a while. This is how a new
-//!   cluster starts.
+//! - If a quorum answers and no member of it knows of anything chosen, it gets its vote. This is how a new cluster starts. But
+//!   those may have been wiped too, so all other replicas that it knows of get some seconds to answer.
 //! - Otherwise it needs answers from so many peers that they include another member of every accept quorum that it may
 //!   have belonged to, and must first hold everything that those peers knew to be chosen when they answered.
 //! - The only founder needs no answer.
-//! - Only the answers of founders count for these rules. But if it was told of other replicas, those may be the cluster by now, and it
-//!   would found a second one. So it gives them much longer to answer.
+//! - Only the answers of founders count for these rules. Others are waited for all the same, since they may be the cluster by now.
 //!
 //! This does not make a wiped disk safe: a peer that has restarted may no longer know who took part, and the newest
 //! values may be accepted but not yet known to be chosen. It detects what can be detected.
 
 use crate::config::Config;
-use crate::ids::{Lsn, REPLICAS_MAX, ReplicaId, Slot, Time};
+use crate::ids::{Lsn, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::Known;
 
-/// In so many election timeouts, even a member that does not know the address of this replica has connected to it.
-const LATER_MEMBERS_TIMEOUTS: u64 = 15;
+/// In so many election timeouts, even a member that is far away, or does not know the address of this replica, has connected to it.
+const ANSWER_TIMEOUTS: u64 = 15;
 
 #[derive(Clone, Debug)]
 pub struct Newcomer {
@@ -64,23 +63,23 @@ impl Newcomer {
         let chosen = self.answers.iter().flatten().max().copied();
         let chosen = chosen.unwrap_or(Slot::ZERO);
         let others = usize::from(config.replicas) - 1;
-        let waited = now.since(self.since) >= config.timers.election_timeout_ns;
-        if chosen == Slot::ZERO && self.awaits_later_members(now, config) {
+        if chosen == Slot::ZERO && self.awaits_others(now, config) {
             return false;
         }
         if others == 0 {
-            return waited;
+            return now.since(self.since) >= config.timers.election_timeout_ns;
         }
         let meets_all = usize::from(config.replicas - quorums.accept + 1).min(others);
         if answered >= meets_all && held >= chosen {
             return true;
         }
-        waited && chosen == Slot::ZERO && answered + 1 >= quorums.connected()
+        chosen == Slot::ZERO && answered + 1 >= quorums.connected()
     }
 
-    fn awaits_later_members(&self, now: Time, config: &Config) -> bool {
-        let mut later = config.peers.iter().filter(|peer| peer.0 > config.replicas);
-        later.any(|peer| self.answers[usize::from(peer.0)].is_none())
-            && now.since(self.since) < LATER_MEMBERS_TIMEOUTS * config.timers.election_timeout_ns
+    fn awaits_others(&self, now: Time, config: &Config) -> bool {
+        let founders = ReplicaSet::first(config.replicas);
+        let mut all = founders.iter().chain(config.peers.iter());
+        all.any(|peer| peer != config.replica && self.answers[usize::from(peer.0)].is_none())
+            && now.since(self.since) < ANSWER_TIMEOUTS * config.timers.election_timeout_ns
     }
 }

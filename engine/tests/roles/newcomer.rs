@@ -60,12 +60,12 @@ fn a_newcomer_votes_once_everybody_answered_that_nobody_knows_it() {
 }
 
 #[test]
-fn where_nothing_is_chosen_a_quorum_need_not_wait_for_the_others() {
+fn where_nothing_is_chosen_a_quorum_waits_for_the_others_only_for_a_while() {
     let mut one = arriving(3);
     one.receive(2, known(false, 0));
-    one.at(299).tick();
+    one.at(4_499).tick();
     assert!(!has_a_vote(&mut one));
-    one.at(300).tick();
+    one.at(4_500).tick();
     assert!(has_a_vote(&mut one));
     // But a quorum it takes.
     let mut one = arriving(5);
@@ -91,6 +91,10 @@ fn where_something_is_chosen_it_needs_somebody_of_each_quorum_and_what_they_hold
     assert!(has_a_vote(&mut one));
     // Of five, three others are in every quorum of three that it may have been part of.
     let mut one = arriving(5);
+    one.at(60_000).tick();
+    one.receive(2, known(false, 2));
+    one.receive(3, leading(LEADERS, 2));
+    one.receive(3, chosen(1, &["a", "b"]));
     for (peer, has) in [(2, false), (3, false), (4, true)] {
         one.receive(peer, known(false, 0));
         one.receive(peer, known(false, 7));
@@ -109,6 +113,21 @@ fn one_that_is_known_never_votes_and_says_who_knows_it() {
     one.at(60_000).tick();
     assert!(!has_a_vote(&mut one));
     assert_eq!(one.records, []);
+}
+
+/// It may be far away, or be waiting to dial again.
+#[test]
+fn emptied_disks_found_no_second_cluster_before_the_only_survivor_can_answer() {
+    for survivor in [3, 5] {
+        let mut one = arriving(survivor);
+        for emptied in 2..survivor {
+            one.receive(emptied, known(false, 0));
+        }
+        one.at(2_000).tick();
+        one.receive(survivor, known(true, 9));
+        assert_eq!(one.replica.recognised_by(), Some(ReplicaId(survivor)));
+        assert_eq!(one.records, []);
+    }
 }
 
 #[test]
@@ -169,13 +188,18 @@ fn the_only_founder_gives_the_peers_that_it_was_told_of_time_to_answer() {
 
 #[test]
 fn replicas_that_are_no_founders_are_waited_for_and_make_no_quorum() {
-    for (answering, may_vote) in [(&[2, 3][..], false), (&[4, 5], false), (&[2, 4, 5], true)] {
+    for (answering, ms, may_vote) in [
+        (&[2, 3][..], 1_000, false),
+        (&[2, 3, 4, 5], 1_000, true),
+        (&[4, 5], 5_000, false),
+        (&[2, 4, 5], 5_000, true),
+    ] {
         let mut grown = config(3);
         grown.peers = ReplicaSet::first(5);
         let mut one = One::new(grown);
         one.replica.begin_as_newcomer(Time(0));
         for from in answering {
-            one.at(1_000).receive(*from, known(false, 0));
+            one.at(ms).receive(*from, known(false, 0));
         }
         assert_eq!(one.records.contains(&VOTE), may_vote, "{answering:?}");
     }

@@ -64,7 +64,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/paxos/newcomer.rs",
-            "&& «self.awaits_later_members(now, config)» {",
+            "&& «self.awaits_others(now, config)» {",
             "false",
         )],
     ),
