@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::config::Config;
-use crate::ids::{ReplicaId, Slot, Time};
+use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::Value;
 use crate::wire::slow_transfer_ns;
 
@@ -272,6 +272,15 @@ impl Fetches {
             is_due |= range.values.is_none();
         }
         is_due
+    }
+
+    /// The same for all sources but those that are still `heard`. The time for a long answer is not spent on a peer that is silent.
+    pub fn expire_unheard(&mut self, now: Time, heard: ReplicaSet) {
+        for range in &mut self.ranges {
+            if !heard.contains(range.source) {
+                range.until = range.until.min(now);
+            }
+        }
     }
 
     /// Answers that arrive from now on are too late.

@@ -11,9 +11,13 @@ pub(crate) const NEAR_NS: u64 = 5_000_000;
 /// No path on which a cluster works is longer.
 const LONGEST_NS: u64 = 10_000_000_000;
 /// A peer is waited for at least so many round trips. Each loss in a row holds up its heartbeats for about one.
-const ROUND_TRIPS_IN_TIMEOUT: u64 = 3;
+pub(crate) const ROUND_TRIPS_IN_TIMEOUT: u64 = 3;
 /// So many round trips pass until a link that was idle has carried a long message.
 const COLD_ROUND_TRIPS: u64 = 6;
+/// A quorum that is farther by this part has the next lower rank.
+const RANK_PART: u64 = 8;
+/// Quorums that are still farther away all have the lowest rank.
+const RANKED_NS_MAX: u64 = 1_000_000_000;
 
 /// The round trip to each peer, as the network has last reported it. One that it has never reported is zero.
 #[derive(Clone, Copy, Debug, Default)]
@@ -84,11 +88,21 @@ impl RoundTrips {
         self.ns(peer) <= NEAR_NS + 2 * nearest_ns.unwrap_or(0)
     }
 
-    /// Whether some voters are far away, and this replica has a quorum without them. Those that are down count, since they usually return.
-    pub fn is_central(&self, config: &Config) -> bool {
+    /// A rank that is higher the nearer this replica's nearest quorum is. It is zero unless some voter is far away. Voters that are down
+    /// count, since they usually return.
+    pub fn centrality(&self, config: &Config) -> u64 {
         let peers = config.voters.without(config.replica);
         let all = || peers.iter().map(|peer| self.ns(peer));
-        let near = all().filter(|ns| (1..=NEAR_NS).contains(ns)).count();
-        near + 1 >= config.quorums.connected() && all().any(|ns| ns > NEAR_NS)
+        if all().all(|ns| ns <= NEAR_NS) {
+            return 0;
+        }
+        let has_quorum_within = |limit_ns: &u64| {
+            let within = all().filter(|ns| (1..=*limit_ns).contains(ns));
+            within.count() + 1 >= config.quorums.connected()
+        };
+        std::iter::successors(Some(NEAR_NS), |ns| Some(ns + ns / RANK_PART))
+            .take_while(|ns| *ns <= RANKED_NS_MAX)
+            .filter(has_quorum_within)
+            .count() as u64
     }
 }

@@ -111,6 +111,14 @@ impl Replica {
         let held = self.slots.commit_index();
         let goal = through.min(self.learner.known());
         let ranges_max = self.config.limits.fetches_max;
+        let (election, config) = (&self.election, &self.config);
+        if election
+            .best_source(now, config, held, goal, None)
+            .is_some()
+        {
+            let heard = election.heard_from(now, config);
+            self.fetches.expire_unheard(now, heard);
+        }
         // Limits the number of requests at a time, however short the timers are.
         for _ in 0..ranges_max {
             let Some(question) = self.fetches.next(now, held, goal, ranges_max) else {

@@ -42,7 +42,7 @@ impl Replica {
     pub(super) fn campaign(&mut self, now: Time, successor_of: Confirmation, out: &mut Output) {
         let seen = self.round_seen.max(self.acceptor.promised().round);
         // A far replica often stands before it can know of this one, and would then lead slowly for good.
-        let rounds = 1 + u64::from(self.election.round_trips.is_central(&self.config));
+        let rounds = 1 + self.election.round_trips.centrality(&self.config);
         // When all rounds are used up, there can be no more candidates: having no leader is better than using a ballot
         // twice.
         let Some(round) = seen.checked_add(rounds) else {

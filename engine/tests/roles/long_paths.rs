@@ -121,6 +121,32 @@ fn a_fetch_is_not_repeated_while_its_link_still_grows() {
 }
 
 #[test]
+fn a_fetch_goes_to_another_peer_when_its_source_has_fallen_silent() {
+    let mut one = One::new(config(3));
+    measure(&mut one, 2, (600, 600));
+    measure(&mut one, 3, (600, 600));
+    one.receive(3, heartbeat(ballot(1, 2), HeartbeatRole::Follower, 9));
+    let repeated = ends_at(&mut one, |one| {
+        one.receive(2, leading(ballot(1, 2), 9));
+        one.count(metrics::FETCHES_SENT) > 1
+    });
+    assert!((1_800..=1_830).contains(&repeated), "{repeated}");
+}
+
+#[test]
+fn the_only_source_is_not_asked_again_because_it_was_silent_for_a_while() {
+    let mut one = One::new(config(3));
+    measure(&mut one, 2, (600, 600));
+    let repeated = ends_at(&mut one, |one| {
+        if !(100 * MS..2_200 * MS).contains(&one.now) {
+            one.receive(2, leading(ballot(1, 2), 9));
+        }
+        one.count(metrics::FETCHES_SENT) > 1
+    });
+    assert_eq!(repeated, 3_800);
+}
+
+#[test]
 fn a_replica_that_would_have_to_fetch_from_afar_lets_the_others_stand_first() {
     for (round_trip, commit_index, expected) in
         [((1, 2), 1, 0), ((80, 80), 0, 0), ((80, 80), 1, 300)]
@@ -152,15 +178,26 @@ fn a_new_leader_stays_ahead_of_a_link_that_grows() {
     }
 }
 
+/// The round of the first ballot of a replica with these round trips to its peers.
+fn first_round(round_trips_ms: [u64; 2]) -> u64 {
+    let mut one = One::new(config(3));
+    for (peer, ms) in (2..).zip(round_trips_ms) {
+        measure(&mut one, peer, (ms, ms));
+    }
+    one.stand().round
+}
+
+#[test]
+fn the_candidate_with_the_nearer_quorum_has_the_higher_ballot() {
+    let rounds = [[600, 600], [104, 110], [300, 89], [10, 80], [1, 80]].map(first_round);
+    assert!(rounds.is_sorted_by(|far, near| far < near), "{rounds:?}");
+    assert_eq!(first_round([1, 80]), first_round([4, 80]), "that is noise");
+    assert_eq!([[0, 0], [1, 4]].map(first_round), [1, 1]);
+}
+
 #[test]
 fn a_peer_that_was_never_measured_is_not_near() {
-    let rounds = [(0, 0), (1, 1)].map(|round_trip| {
-        let mut one = One::new(config(3));
-        measure(&mut one, 2, round_trip);
-        measure(&mut one, 3, (80, 80));
-        one.stand().round
-    });
-    assert_eq!(rounds, [1, 2]);
+    assert_eq!(first_round([0, 80]), first_round([80, 80]));
 }
 
 /// Replica 2 has led, and its port is said to be closed. The other followers miss it only after 1.6 s.

@@ -128,3 +128,26 @@ fn the_near_replica_succeeds_a_dead_leader() {
         Ok(())
     });
 }
+
+/// Five replicas lie on a line. They stand before they can hear of each other, and the last one has the highest id.
+#[test]
+fn a_replica_at_the_far_end_does_not_succeed_a_dead_leader() {
+    const PLACES_MS: [u64; 5] = [0, 20, 40, 60, 100];
+    with_seeds(10, |seed| {
+        let mut plan = Plan::calm(5, seed);
+        (plan.links.jitter_ns, plan.reports_dead) = (0, true);
+        let mut world = World::new(plan);
+        let places = || (1..).map(ReplicaId).zip(PLACES_MS);
+        for (from, here) in places() {
+            for (to, there) in places() {
+                let slowness = here.abs_diff(there) * MS / world.plan.links.delay_min_ns;
+                world.links.slow(from, to, slowness);
+            }
+        }
+        world.run_ms(3_000)?;
+        let first = leader(&mut world)?;
+        world.crash(first);
+        assert_ne!(leader(&mut world)?, ReplicaId(5), "seed {seed}");
+        Ok(())
+    });
+}

@@ -77,8 +77,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/paxos/round_trips.rs",
-            "filter(|ns| «(1..=NEAR_NS).contains(ns)»)",
-            "*ns <= NEAR_NS",
+            "filter(|ns| «(1..=*limit_ns).contains(ns)»)",
+            "ns <= limit_ns",
         )],
     ),
     Bug::new(

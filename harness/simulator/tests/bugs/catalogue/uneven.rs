@@ -61,8 +61,8 @@ pub const BUGS: &[Bug] = &[
         ("synod-simulator", "the_near_replica_succeeds_a_dead_leader"),
         &[edit(
             "engine/src/replica/leader.rs",
-            "«self.election.round_trips.is_central(&self.config)»",
-            "false",
+            "«self.election.round_trips.centrality(&self.config)»",
+            "0",
         )],
     ),
     Bug::tested(
