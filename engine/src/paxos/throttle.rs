@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::ids::{ReplicaId, Time};
 
 pub use laggard::{Distance, Standing};
-use laggard::{Laggard, Verdict, period_ns};
+use laggard::{Laggard, Verdict};
 
 const SECOND_NS: u128 = 1_000_000_000;
 /// A batch waits for at most this part of an election timeout, however long the one before it was.
@@ -98,7 +98,7 @@ impl Throttle {
         if laggard.stands_still(now, config) {
             laggard.end_help(now, config);
             self.lift();
-        } else if now.since(limit.since) / LIMIT_PERIODS >= period_ns(config) {
+        } else if now.since(limit.since) / LIMIT_PERIODS >= laggard.period_ns(config) {
             self.lift();
         }
     }

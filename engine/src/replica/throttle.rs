@@ -2,6 +2,7 @@
 
 use crate::ids::{Incarnation, ReplicaId, Time};
 use crate::message::{Heartbeat, HeartbeatRole};
+use crate::paxos::round_trips::NEAR_NS;
 use crate::paxos::throttle::{Distance, Standing};
 
 use super::{Replica, Role};
@@ -17,6 +18,10 @@ impl Replica {
 
     /// Peers without a vote count too: they get one only when they have caught up.
     pub(super) fn review_throttle(&mut self, now: Time, peer: ReplicaId, heartbeat: &Heartbeat) {
+        let round_trip_ns = self.election.round_trips.ns(peer);
+        // The news of a far peer is older than its previous heartbeat.
+        let is_far_and_current =
+            round_trip_ns > NEAR_NS && heartbeat.commit_index >= self.expected_of(peer, 1);
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
@@ -28,8 +33,10 @@ impl Replica {
         if self.slots.members().has_left(peer) && !has_new_disk {
             return;
         }
-        // After a long silence, a peer may seem to keep up although it is far behind.
-        let distance = if heartbeat.received.next() < self.slots.base() {
+        let distance = if is_far_and_current {
+            Distance::KeepsUp
+        } else if heartbeat.received.next() < self.slots.base() {
+            // After a long silence, it may seem to keep up although it is far behind.
             Distance::Far
         } else if self.peer_commit_indexes.keeps_up(peer) {
             Distance::KeepsUp
@@ -41,6 +48,7 @@ impl Replica {
             stored: heartbeat.stored.min(commit_index),
             commit_index,
             distance,
+            round_trip_ns,
         };
         let begins = leader.throttle.observe(now, peer, standing, &self.config);
         self.counters.throttles += u64::from(begins);

@@ -1,11 +1,14 @@
 //! A leader slows down for a replica that has come back and does not gain on it.
 
+use std::collections::VecDeque;
+
 use synod_engine::entry::VoterChange;
 use synod_engine::ids::{Ballot, Incarnation, ReplicaId, Time};
 use synod_engine::message::HeartbeatRole;
 use synod_engine::metrics;
 use synod_engine::replica::Input;
 
+use super::long_paths::measure;
 use super::one::{MS, One, accepted, config, heartbeat, request};
 
 /// A leader whose load fills one slot in a millisecond. Replica 2 accepts each at once, and replica 3 has a speed of its own.
@@ -15,6 +18,9 @@ struct Cluster {
     /// How far replica 3 is, in thousandths of a slot.
     progress: u64,
     role: HeartbeatRole,
+    /// Its heartbeats are so old, and these are its positions since then.
+    delay_ms: usize,
+    positions: VecDeque<u64>,
 }
 
 const SILENT: Option<u64> = None;
@@ -30,6 +36,8 @@ impl Cluster {
             own,
             progress: 0,
             role: HeartbeatRole::Follower,
+            delay_ms: 0,
+            positions: VecDeque::new(),
         };
         cluster.run(1_000, Some(2_000));
         cluster
@@ -58,11 +66,14 @@ impl Cluster {
             let proposed = self.chosen() + self.one.replica.in_flight_slots();
             self.one.receive(2, accepted(self.own, proposed));
             self.progress = (self.progress + slots_per_s.unwrap_or(0)).min(proposed * 1_000);
+            self.positions.push_front(self.progress / 1_000);
+            self.positions.truncate(self.delay_ms + 1);
             if self.one.now.is_multiple_of(30 * MS) {
                 let prompt = heartbeat(self.own, HeartbeatRole::Follower, proposed);
                 self.one.receive(2, prompt);
                 if slots_per_s.is_some() {
-                    let late = heartbeat(self.own, self.role, self.progress / 1_000);
+                    let known = self.positions[self.positions.len() - 1];
+                    let late = heartbeat(self.own, self.role, known);
                     self.one.receive(3, late);
                 }
             }
@@ -104,6 +115,32 @@ fn a_leader_gives_up_its_share_until_the_replica_has_caught_up() {
         assert_eq!(cluster.run(2_000, Some(1_000)), 100);
         assert_eq!(cluster.one.count(metrics::THROTTLES), 1);
     }
+}
+
+#[test]
+fn a_far_replica_is_helped_although_it_moves_only_once_in_a_round_trip() {
+    let mut cluster = Cluster::after_absence(50);
+    measure(&mut cluster.one, 3, (400, 400));
+    let caught_up = (0..30).find(|_| {
+        cluster.run(399, Some(0));
+        cluster.run(1, Some(400_000));
+        cluster.lag() < 400
+    });
+    assert!(caught_up.is_some(), "{} slots behind", cluster.lag());
+}
+
+#[test]
+fn the_limit_ends_when_the_news_arrives_that_a_far_replica_has_caught_up() {
+    let mut cluster = Cluster::after_absence(50);
+    measure(&mut cluster.one, 3, (300, 300));
+    cluster.delay_ms = 300;
+    let caught_up = (0..1_000).any(|_| {
+        cluster.run(10, Some(1_000));
+        cluster.lag() == 0
+    });
+    assert!(caught_up);
+    cluster.run(400, Some(1_000));
+    assert_eq!(cluster.run(5_000, Some(1_000)), 100);
 }
 
 #[test]

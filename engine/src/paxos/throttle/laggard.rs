@@ -3,8 +3,9 @@
 use super::{Pace, SECOND_NS};
 use crate::config::Config;
 use crate::ids::{Slot, Time};
+use crate::paxos::round_trips::ROUND_TRIPS_IN_TIMEOUT;
 
-/// Rates are measured over so many election timeouts.
+/// Rates are measured over so many timeouts.
 const PERIOD_TIMEOUTS: u64 = 3;
 /// A peer gains if it stores more slots than are chosen, by at least this part.
 const GAIN_PART: u64 = 8;
@@ -23,6 +24,7 @@ const HEALTHY_PERIODS: u64 = 32;
 pub struct Laggard {
     stored: Slot,
     moved_at: Time,
+    round_trip_ns: u64,
     /// It has stood still, and has not caught up since. A peer that is merely slow gets no help, or it would set the pace for good.
     was_away: bool,
     period: Option<Period>,
@@ -40,12 +42,14 @@ pub struct Standing {
     /// That of the leader.
     pub commit_index: Slot,
     pub distance: Distance,
+    /// The shortest one between the two.
+    pub round_trip_ns: u64,
 }
 
 /// How far a peer is behind its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Distance {
-    /// It has come as far as the leader had at its previous heartbeat.
+    /// It has come as far as the leader had at its previous heartbeat, or a round trip before that.
     KeepsUp,
     /// The leader can send it what it needs from memory.
     Near,
@@ -78,6 +82,7 @@ impl Laggard {
         Laggard {
             stored: standing.stored,
             moved_at: now,
+            round_trip_ns: standing.round_trip_ns,
             was_away: standing.distance != Distance::KeepsUp,
             period: None,
             pause_periods: 1,
@@ -94,9 +99,10 @@ impl Laggard {
         proposed_bytes: u64,
         config: &Config,
     ) -> Verdict {
+        self.round_trip_ns = standing.round_trip_ns;
         if standing.distance == Distance::Far {
             self.far_at = now;
-        } else if now.since(self.far_at) / HEALTHY_PERIODS >= period_ns(config) {
+        } else if now.since(self.far_at) / HEALTHY_PERIODS >= self.period_ns(config) {
             (self.pause_periods, self.paused_until) = (1, now);
         }
         if standing.distance == Distance::KeepsUp {
@@ -118,7 +124,7 @@ impl Laggard {
             proposed_bytes,
         };
         let period = *self.period.get_or_insert(next);
-        if now.since(period.began) < period_ns(config) {
+        if now.since(period.began) < self.period_ns(config) {
             return Verdict::Open;
         }
         self.period = Some(next);
@@ -154,9 +160,9 @@ impl Laggard {
         self.moved_at = self.moved_at.plus(gap_ns);
     }
 
-    /// Whether it has stored nothing for an election timeout, or has not said so.
+    /// Whether it has stored nothing for a timeout, or has not said so.
     pub fn stands_still(&self, now: Time, config: &Config) -> bool {
-        now.since(self.moved_at) >= config.timers.election_timeout_ns
+        now.since(self.moved_at) >= self.timeout_ns(config)
     }
 
     /// The next heartbeat begins a new measurement.
@@ -166,11 +172,18 @@ impl Laggard {
 
     /// The leader no longer slows down for it.
     pub fn end_help(&mut self, now: Time, config: &Config) {
-        self.paused_until = now.plus(period_ns(config).saturating_mul(self.pause_periods));
+        self.paused_until = now.plus(self.period_ns(config).saturating_mul(self.pause_periods));
         self.pause_periods = (self.pause_periods * PAUSE_GROWTH).min(PAUSE_PERIODS_MAX);
     }
-}
 
-pub fn period_ns(config: &Config) -> u64 {
-    PERIOD_TIMEOUTS.saturating_mul(config.timers.election_timeout_ns)
+    /// How long a measurement takes.
+    pub fn period_ns(&self, config: &Config) -> u64 {
+        PERIOD_TIMEOUTS.saturating_mul(self.timeout_ns(config))
+    }
+
+    /// The answers to its fetches may come together, once in a round trip. The deviation of round trips does not count here: it is
+    /// highest just after the pause that is to be noticed.
+    fn timeout_ns(&self, config: &Config) -> u64 {
+        (ROUND_TRIPS_IN_TIMEOUT * self.round_trip_ns).max(config.timers.election_timeout_ns)
+    }
 }
