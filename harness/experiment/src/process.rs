@@ -12,13 +12,12 @@ use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
 use synod_cluster::answer::skip_to_mark;
 use synod_cluster::host::Host;
+use synod_node::stop::TERMINATE_MAX;
 use synod_process::failure::{DiskFailed, EXIT_WAL_FAILED};
 use synod_process::log::last_line;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-/// How long a process may take to end after SIGTERM before it is killed. A replica may need three seconds to hand over, and three for its disk.
-const TERMINATE_MAX: Duration = Duration::from_secs(7);
 const END_POLL: Duration = Duration::from_millis(2);
 
 pub struct Process {

@@ -34,12 +34,9 @@ use crate::leader_log::LeaderLog;
 use crate::metrics;
 use crate::readiness;
 use crate::replica_config::ReplicaConfig;
+use crate::stop::{FINISH_MAX, RETIRE_MAX};
 use crate::turn_watch::TurnWatch;
 
-/// A disk may take so long for what was written last. Whoever told the replica to end waits for it.
-const FINISH_MAX: Duration = Duration::from_secs(3);
-/// The same for a handover, however long the paths are. Our own tools kill a replica seven seconds after they have told it to end.
-const RETIRE_MAX: Duration = Duration::from_secs(3);
 /// Snapshots may be abandoned every second for as long as a load lasts.
 const WARNING_PAUSE_NS: u64 = 60_000_000_000;
 /// A write that the kernel has begun can't be taken back. Until it ends, no other process may open the data directory.
@@ -460,6 +457,11 @@ fn warn_of_losses(replica: &synod_engine::replica::Replica) {
         tracing::warn!(
             "the disk of this replica is new: it has no vote until the leader and a quorum of the others have \
              readmitted it"
+        );
+    } else if replica.promised() == Ballot::ZERO && config.voters.len() > 1 {
+        tracing::info!(
+            "the disk of this replica is empty: a new cluster begins when all replicas have answered, or some \
+             seconds later with a quorum"
         );
     }
 }

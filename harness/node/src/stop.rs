@@ -1,11 +1,20 @@
 //! What tells a replica to end in an orderly way.
 
 use std::future::pending;
+use std::time::Duration;
 
 use synod_process::parent;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::error::Error;
+
+/// A replica that is told to end tries to hand over for at most so long, however long the paths are.
+pub(crate) const RETIRE_MAX: Duration = Duration::from_secs(3);
+/// Its disk may then take so long for what was written last.
+pub(crate) const FINISH_MAX: Duration = Duration::from_secs(3);
+/// How long our tools wait after SIGTERM before they kill a process.
+pub const TERMINATE_MAX: Duration =
+    Duration::from_secs(RETIRE_MAX.as_secs() + FINISH_MAX.as_secs() + 1);
 
 /// Completes when the process receives SIGTERM or SIGINT.
 ///

@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use rustix::process::Signal;
+use synod_node::stop::TERMINATE_MAX;
 
 use crate::agent::arguments::EndArguments;
 use crate::agent::pid_file::handle_of;
-use crate::agent::stop::{KILL_MAX, TERMINATE_MAX, ends_within, send};
+use crate::agent::stop::{KILL_MAX, ends_within, send};
 
 /// A device and an inode: a file, under whatever path a process came to it.
 type FileId = (u64, u64);

@@ -6,13 +6,12 @@ use std::time::Duration;
 use anyhow::Context;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Signal, pidfd_send_signal};
+use synod_node::stop::TERMINATE_MAX;
 
 use crate::agent::arguments::{SignalArguments, SignalChoice};
 use crate::agent::pid_file::PidFile;
 use crate::agent::protocol::Stopped;
 
-/// How long a process may take to end after SIGTERM before it is killed. A replica may need three seconds to hand over, and three for its disk.
-pub const TERMINATE_MAX: Duration = Duration::from_secs(7);
 /// A process in the middle of a disk write ends late, whatever the signal.
 pub const KILL_MAX: Duration = Duration::from_secs(30);
 
