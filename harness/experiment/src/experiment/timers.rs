@@ -22,8 +22,8 @@ struct Timeout {
 }
 
 impl Plan {
-    /// Replicas that are far from each other have to wait longer before they give each other up, so the times grow with the longest round
-    /// trip. Leases end before a leader is given up.
+    /// Replicas that are far from each other have to wait longer before they give each other up, so the timeouts grow with the longest round
+    /// trip. The heartbeats of Synod and raft-rs do not wait for answers, and keep their interval. Leases end before a leader is given up.
     pub fn timers(&self) -> TimersTable {
         let (usual, trip_ms) = (Timers::default(), self.round_trip_ms());
         let lease_ms = self.has_leases().then_some(LEASE_MS + 5 * trip_ms);
@@ -34,9 +34,7 @@ impl Plan {
             };
         }
         let timeout = self.timeout();
-        let heartbeat_ms = millis(usual.heartbeat_ns) + trip_ms;
         TimersTable {
-            heartbeat_ms: Some(heartbeat_ms.min(timeout.least_ms / 3)),
             election_timeout_ms: Some(timeout.least_ms),
             election_jitter_ms: Some(timeout.jitter_ms),
             retransmit_ms: Some(millis(usual.retransmit_ns) + 4 * trip_ms),
