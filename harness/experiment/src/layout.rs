@@ -25,6 +25,8 @@ use synod_transport::AuthorityKey;
 pub struct Layout {
     pub results: PathBuf,
     pub data: PathBuf,
+    /// On the disk of `data` before the run, if it tells.
+    pub free_bytes: Option<u64>,
     pub cluster: ClusterId,
     pub addresses: Vec<(ReplicaId, SocketAddr)>,
     /// `data`. However a run ends, gigabytes of its data go.
@@ -72,8 +74,11 @@ impl Layout {
             // It is empty: the name is free again.
             let _ = std::fs::remove_dir(&results);
         })?;
+        let disk = rustix::fs::statvfs(folder.path()).ok();
+        let disk = disk.filter(|disk| disk.f_blocks > 0);
         let mut layout = Layout {
             data: folder.path().to_owned(),
+            free_bytes: disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
             results,
             cluster,
             addresses,

@@ -93,7 +93,14 @@ impl Cluster<'_> {
 
     /// Waits until every replica has prepared the files that its log will need.
     pub async fn wait_for_segments(&mut self, progress: &Progress) -> anyhow::Result<()> {
-        let Some(wanted) = self.plan.segments_awaited() else {
+        let wanted = self.plan.segments_awaited(self.layout.free_bytes);
+        if wanted < self.plan.segments_awaited(None) {
+            progress.step(&format!(
+                "{} has too little room for all files that the logs may need; --data chooses another disk",
+                self.layout.data.display()
+            ));
+        }
+        let Some(wanted) = wanted else {
             return Ok(());
         };
         let deadline = Instant::now() + SEGMENTS_MAX;

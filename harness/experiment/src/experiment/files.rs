@@ -93,7 +93,7 @@ impl Plan {
             },
             storage: StorageTable {
                 segment_bytes: self.tuning.segment_bytes,
-                segments_at_start: self.segments_at_start(),
+                segments_at_start: self.segments_at_start(layout.free_bytes),
                 uring_on_fuse: self.uses_uring_on_fuse().then_some(true),
                 ..StorageTable::default()
             },

@@ -21,14 +21,17 @@ const DISK_BYTES_PER_S: u64 = 1 << 30;
 const OVERHEAD_BYTES: u64 = 16;
 /// What is prepared on one disk for logs that are never trimmed. Three of them fill it in eight seconds at that rate.
 const GROWING_BYTES_MAX: u64 = 8 << 30;
+/// This part of the free room is left for snapshots, results and other programs. The load may need far less than is expected.
+const FREE_PART: u64 = 4;
 /// No replica may have more.
 const SEGMENTS_MAX: usize = 64;
 /// As many as a replica has without being asked: one in use, and two that are ready.
 const SEGMENTS_USUAL: u64 = 3;
 
 impl Plan {
-    /// The files that the log needs in the whole run, or until it uses the first ones again, if those are more than usual.
-    pub fn segments_at_start(&self) -> Option<usize> {
+    /// The files that the log needs in the whole run, or until it uses the first ones again, if those are more than usual. This machine's
+    /// disk has `free_bytes`.
+    pub fn segments_at_start(&self, free_bytes: Option<u64>) -> Option<usize> {
         if !self.prepares_files() {
             return None;
         }
@@ -46,16 +49,24 @@ impl Plan {
         };
         let segments = bytes.div_ceil(SEGMENT_BYTES_DEFAULT);
         // Two are always kept ready.
-        let all = segments + SEGMENTS_USUAL - 1;
+        let all = (segments + SEGMENTS_USUAL - 1).min(self.segments_with_room(free_bytes));
         (all > SEGMENTS_USUAL).then_some(SEGMENTS_MAX.min(all as usize))
     }
 
     /// The files that each log has before the load begins. Even the usual ones delay commands by milliseconds while they are filled
     /// with zeros. Only a run without a warm-up does not wait for those.
-    pub fn segments_awaited(&self) -> Option<usize> {
+    pub fn segments_awaited(&self, free_bytes: Option<u64>) -> Option<usize> {
         let awaits_usual = self.prepares_files() && self.warmup_s > 0;
         let usual = awaits_usual.then_some(SEGMENTS_USUAL as usize);
-        self.segments_at_start().or(usual)
+        self.segments_at_start(free_bytes).or(usual)
+    }
+
+    /// Other hosts are not limited here. `synod cluster check` warns of those that have little room.
+    fn segments_with_room(&self, free_bytes: Option<u64>) -> u64 {
+        let local = free_bytes.filter(|_| self.inventory.is_none());
+        local.map_or(u64::MAX, |bytes| {
+            (bytes - bytes / FREE_PART) / self.logs_on_one_disk() / SEGMENT_BYTES_DEFAULT
+        })
     }
 
     /// Disks that can fail are small, and whoever chooses the size of the files wants to see them change.
@@ -112,14 +123,23 @@ mod tests {
     }
 
     fn ready(load: Load, change: impl FnOnce(&mut Experiment)) -> Option<usize> {
-        plan(load, change).segments_at_start()
+        plan(load, change).segments_at_start(None)
     }
 
     #[test]
     fn a_light_load_waits_for_the_usual_files_if_it_has_a_warm_up() {
         let awaited =
-            |warmup_s| plan(Load::closed(1, 1), |it| it.warmup_s = warmup_s).segments_awaited();
+            |warmup_s| plan(Load::closed(1, 1), |it| it.warmup_s = warmup_s).segments_awaited(None);
         assert_eq!((awaited(1), awaited(0)), (Some(3), None));
+    }
+
+    #[test]
+    fn files_that_may_never_be_needed_do_not_fill_the_disk() {
+        let mut busy = plan(Load::closed(1024, 4), |_| ());
+        let ready = [64, 2, 0].map(|gib| busy.segments_at_start(Some(gib << 30)));
+        assert_eq!(ready, [Some(14), Some(8), None]);
+        busy.inventory = Some("hosts.toml".into());
+        assert_eq!(busy.segments_at_start(Some(0)), Some(14));
     }
 
     #[test]
@@ -133,10 +153,14 @@ mod tests {
         assert_eq!(ready(busy, |experiment| experiment.seconds = 600), Some(14));
         let mut library = plan(busy, |experiment| experiment.seconds = 20);
         library.subject.system = System::RaftRs;
-        assert_eq!(library.segments_at_start(), Some(45), "it uses none again");
+        assert_eq!(
+            library.segments_at_start(None),
+            Some(45),
+            "it uses none again"
+        );
         library.seconds = 5;
         assert_eq!(
-            library.segments_at_start(),
+            library.segments_at_start(None),
             Some(25),
             "it has some to spare"
         );
