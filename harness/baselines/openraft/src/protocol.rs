@@ -338,8 +338,14 @@ fn library_config(timers: &Timers) -> Config {
     const MS: u64 = 1_000_000;
     let election_timeout = timers.election_timeout_ns / MS;
     let heartbeat = HEARTBEAT_MS.min(election_timeout / 3);
+    // Longer timeouts are those of long paths, on which no heartbeat would be answered in the usual time.
+    let is_far = election_timeout > 3 * HEARTBEAT_MS;
     Config {
-        heartbeat_interval: heartbeat,
+        heartbeat_interval: if is_far {
+            election_timeout / 2
+        } else {
+            heartbeat
+        },
         // While entries flow, they show that the leader lives.
         heartbeat_min_interval: Some(heartbeat),
         election_timeout_min: election_timeout,
@@ -352,5 +358,23 @@ fn library_config(timers: &Timers) -> Config {
         // Its default: sending earlier showed no gain.
         broadcast_submitted_on_append: Some(false),
         ..Config::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The harness adds five round trips to the timeout, and shortens it to 45 % in runs with faults.
+    #[test]
+    fn a_heartbeat_has_time_for_its_round_trip() {
+        for (round_trip_ms, percent) in (0..1_000).flat_map(|ms| [(ms, 100), (ms, 45)]) {
+            let timers = Timers {
+                election_timeout_ns: (300 + 5 * round_trip_ms) * percent * 10_000,
+                ..Timers::default()
+            };
+            let config = library_config(&timers).validate().expect("it is valid");
+            assert!(config.heartbeat_interval > round_trip_ms, "{timers:?}");
+        }
     }
 }
