@@ -22,8 +22,10 @@ pub struct Dialler {
     reached: Option<SocketAddr>,
     /// The index of the address that is being tried.
     at: usize,
-    /// The connections that wait for an answer.
+    /// The connections of this round that wait for an answer.
     calls: Vec<usize>,
+    /// Those of rounds that have failed, each until its own time is up. Its answer may be on its way, or it has another address.
+    earlier_calls: Vec<usize>,
     /// When the next attempt is due. `None` if there is a connection.
     next: Option<Instant>,
     pause: Duration,
@@ -40,6 +42,7 @@ impl Dialler {
             reached: None,
             at: 0,
             calls: Vec::new(),
+            earlier_calls: Vec::new(),
             next: Some(now),
             pause: timeout / CALLS_AT_A_TIME,
             invitations_from: now,
@@ -74,7 +77,7 @@ impl Dialler {
     /// The peer has invited a call to this address. Returns whether to make one, beside those that are due anyway.
     pub fn follows_invitation(&mut self, address: SocketAddr, now: Instant) -> bool {
         let is_new = !self.addresses.iter().any(|known| same(*known, address));
-        let follows = is_new && self.next.is_some() && now >= self.invitations_from;
+        let follows = is_new && !self.is_connected() && now >= self.invitations_from;
         if follows {
             self.invitations_from = now + self.pause;
         }
@@ -86,12 +89,28 @@ impl Dialler {
         self.next = Some(now + self.pause);
     }
 
-    /// One of the calls was answered or has failed. Returns the others, which are no longer needed.
+    /// One of the calls was answered. Returns the others, which are no longer needed.
     pub fn answered(&mut self, connection: usize) -> Vec<usize> {
         self.next = None;
         let mut others = std::mem::take(&mut self.calls);
+        others.append(&mut self.earlier_calls);
         others.retain(|call| *call != connection);
         others
+    }
+
+    /// A call has failed. Returns whether that ends a round, which only the first of its calls does.
+    pub fn failed(&mut self, connection: usize) -> bool {
+        let ends_round = !self.earlier_calls.contains(&connection);
+        if ends_round {
+            self.earlier_calls.append(&mut self.calls);
+        }
+        self.earlier_calls.retain(|call| *call != connection);
+        ends_round
+    }
+
+    /// Whether a call was answered, and its connection has not ended.
+    pub fn is_connected(&self) -> bool {
+        self.next.is_none()
     }
 
     /// Everything has been exchanged with the peer.

@@ -325,7 +325,7 @@ impl Endpoint {
         Ok(at)
     }
 
-    /// An attempt to reach a peer has failed. The others are given up, and after a pause there are new ones.
+    /// An attempt to reach a peer has failed. After a pause there are new ones.
     pub(super) fn note_unreached(
         &mut self,
         at: usize,
@@ -336,16 +336,18 @@ impl Endpoint {
         if matches!(end, End::Withdrawn | End::Closed(..)) {
             return;
         }
+        let link = self.links.get_mut(peer).expect("it was dialled");
+        let dialler = link.dialler.as_mut().expect("it was dialled");
+        if !dialler.failed(at) {
+            return;
+        }
         let error = end.into_handshake_error();
         self.counters.handshake_failures.add(1);
         let why = rate_limited_log::words(&error);
-        let link = self.links.get_mut(peer).expect("it was dialled");
         link.log.warn(format!(
             "cannot reach replica {} at {address}: {why}",
             peer.0
         ));
-        let dialler = link.dialler.as_mut().expect("it was dialled");
-        let others = dialler.answered(at);
         if matches!(error, HandshakeError::TimedOut(_)) {
             dialler.reset();
         }
@@ -354,9 +356,6 @@ impl Endpoint {
             false => backoff::DELAY_MAX,
         };
         dialler.rest(self.now, delay_max);
-        for other in others {
-            self.close_one(other, End::Withdrawn);
-        }
     }
 
     /// The peers that are to be dialled but whose host names have to be looked up first.
@@ -387,6 +386,8 @@ impl Endpoint {
         };
         match addresses {
             Ok(addresses) => dialler.set_addresses(addresses),
+            // An earlier or an invited call was faster than the lookup.
+            Err(_) if dialler.is_connected() => {}
             Err(error) => {
                 self.counters.handshake_failures.add(1);
                 let why = rate_limited_log::words(&error);

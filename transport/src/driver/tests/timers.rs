@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use synod_engine::ids::ReplicaId;
 use synod_engine::wire::Lane;
 
-use super::world::World;
+use super::world::{World, address};
 use super::{SECOND, millis};
 use crate::Limits;
+use crate::handshake::HandshakeError;
 
 const WAY: Duration = Duration::from_micros(100);
 
@@ -75,4 +77,42 @@ fn a_first_packet_that_cannot_be_read_is_no_failed_handshake() {
     world.run(SECOND, false);
     assert_eq!(world.sum(|it| it.handshake_failures.get()), 0);
     assert_eq!(world.sum(|it| it.handshakes_ignored.get()), 1);
+}
+
+/// Only the calls that begin early in a round would be answered before the first one of that round is given up.
+#[test]
+fn a_call_on_a_long_path_outlives_an_earlier_one_that_fails() {
+    for phase in 0..10 {
+        let mut world = World::new(2, 21);
+        world.path.delay = millis(300);
+        world.stop(1);
+        world.run(2 * SECOND + phase * millis(100), false);
+        world.start(1);
+        world.run(millis(1_750), false);
+        world.expect_links();
+    }
+}
+
+#[test]
+fn an_invited_call_on_a_long_path_outlives_those_to_the_outdated_address() {
+    for phase in 0..20 {
+        let mut world = World::new(2, 22);
+        world.path.delay = millis(300);
+        world.start_with(0, |config| config.peers[0].1 = address(9).into());
+        world.stop(1);
+        world.run(SECOND + phase * millis(50), false);
+        world.start(1);
+        world.run(millis(3_300), false);
+        world.expect_links();
+    }
+}
+
+#[test]
+fn a_lookup_that_fails_late_does_not_replace_a_link() {
+    let mut world = World::new(2, 23);
+    world.run(SECOND, false);
+    let failure = Err(HandshakeError::TimedOut(SECOND));
+    world.endpoint(0).resolved(ReplicaId(2), failure);
+    world.run(SECOND, false);
+    assert_eq!(world.sum(|it| it.link_reconnects.get()), 0);
 }
