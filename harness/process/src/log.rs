@@ -70,11 +70,11 @@ pub fn start_as(format: Format) {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("?");
         let trace = std::backtrace::Backtrace::capture();
-        let trace = match trace.status() {
-            std::backtrace::BacktraceStatus::Captured => format!("\n{trace}"),
-            _ => String::new(),
-        };
-        note!("thread '{name}' {info}{trace}");
+        if trace.status() == std::backtrace::BacktraceStatus::Captured {
+            note!("{trace}");
+        }
+        // Whoever has started this process quotes the last line.
+        note!("thread '{name}' {}", info.to_string().replace('\n', " "));
         flush();
     }));
 }
