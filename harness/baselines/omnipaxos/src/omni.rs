@@ -33,8 +33,8 @@ const TICK_NS: u64 = 10_000_000;
 const TICKS_PER_TURN_MAX: u64 = 6;
 /// Messages that may have been lost are sent again after this many ticks: the library's default.
 const RESEND_TICKS: u64 = 100;
-/// A repeated promise is not answered again for this long: each answer carries everything that its sender lacks.
-const SYNC_PATIENCE_NS: u64 = 3_000_000_000;
+/// A repeated promise is not answered again for so many times `retransmit_ns`: each answer carries everything that its sender lacks.
+const SYNC_PATIENCE_TIMES: u64 = 15;
 /// The library answers a replica that lags with everything it lacks in one message.
 const SYNC_BYTES_MAX: usize = 1 << 30;
 
@@ -63,6 +63,7 @@ pub struct Omni {
     recalling: bool,
     /// When the promise of each peer was last handed on, and for which round.
     promises: BTreeMap<NodeId, (Ballot, Time)>,
+    sync_patience_ns: u64,
     now: Time,
     next_tick: Time,
     buffer: Vec<Message<Batch>>,
@@ -125,18 +126,21 @@ impl Omni {
 
     /// Whether this is a promise that is being answered already.
     fn repeats(&mut self, message: &Message<Batch>) -> bool {
-        let Message::SequencePaxos(PaxosMessage {
-            from,
-            msg: PaxosMsg::Promise(promise),
-            ..
-        }) = message
-        else {
+        let Message::SequencePaxos(PaxosMessage { from, msg, .. }) = message else {
+            return false;
+        };
+        if let PaxosMsg::PrepareReq(_) = msg {
+            // Its sender begins again, and the library forgets its promise.
+            self.promises.remove(from);
+        }
+        let PaxosMsg::Promise(promise) = msg else {
             return false;
         };
         let (ballot, now) = (to_synod(promise.n), self.now);
         let before = self.promises.get(from);
-        let repeats = before
-            .is_some_and(|(answered, at)| *answered == ballot && now.since(*at) < SYNC_PATIENCE_NS);
+        let repeats = before.is_some_and(|(answered, at)| {
+            *answered == ballot && now.since(*at) < self.sync_patience_ns
+        });
         if !repeats {
             self.promises.insert(*from, (ballot, now));
         }
@@ -169,7 +173,6 @@ impl Omni {
         for waiting in std::mem::take(&mut self.waiting) {
             self.handle(waiting.message);
         }
-        self.store.shared().recalled.clear();
     }
 
     fn hand_out(&mut self, out: &mut Output) {
@@ -238,6 +241,7 @@ impl Protocol for Omni {
             waiting: Vec::new(),
             recalling: false,
             promises: BTreeMap::new(),
+            sync_patience_ns: SYNC_PATIENCE_TIMES * config.timers.retransmit_ns,
             now,
             next_tick: now.plus(TICK_NS),
             buffer: Vec::new(),
@@ -308,14 +312,17 @@ impl Protocol for Omni {
         self.hand_out(out);
         self.send(out);
         let leads = self.leads();
+        // A candidate answers all promises together, when the last one of a majority has come.
+        let is_candidate = self.library.get_current_leader() == Some((self.id, false));
         let mut shared = self.store.shared();
         for record in shared.records.drain(..) {
             out.append(record);
         }
         assert!(out.appended() == shared.appended, "a record got lost");
-        if self.waiting.is_empty() {
+        if self.waiting.is_empty() && !is_candidate {
+            shared.recalled.clear();
             let bytes_max = tail_bytes_max(leads, self.cache_bytes_max);
-            shared.log.evict(self.chosen, self.durable, bytes_max);
+            shared.evict(self.chosen, self.durable, bytes_max);
         }
     }
 
@@ -374,12 +381,14 @@ fn library_config(id: NodeId, replicas: u8, timers: &Timers, flags: &Flags) -> O
 
 fn send(message: Message<Batch>, out: &mut Output) {
     let to = ReplicaId(message.get_receiver() as u8);
-    // What is numbered has to stay in order; the rest is small and urgent.
+    // What is numbered has to stay in order, with what begins a new numbering. The rest is small and urgent.
     let lane = match &message {
         Message::SequencePaxos(PaxosMessage { msg, .. }) => match msg {
             PaxosMsg::AcceptSync(_)
             | PaxosMsg::AcceptDecide(_)
             | PaxosMsg::Decide(_)
+            | PaxosMsg::PrepareReq(_)
+            | PaxosMsg::Prepare(_)
             | PaxosMsg::Promise(_) => Lane::Data,
             _ => Lane::Control,
         },

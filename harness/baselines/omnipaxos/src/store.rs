@@ -50,6 +50,11 @@ impl Shared {
         }
     }
 
+    /// The last chosen value stays, however long it is. Another leader's log may end there, and then it is written once more.
+    pub fn evict(&mut self, chosen: Slot, durable: Lsn, bytes_max: usize) {
+        self.log.evict(chosen.previous(), durable, bytes_max);
+    }
+
     fn append(&mut self, record: Record) -> Lsn {
         self.records.push(record);
         self.appended = self.appended.next();
@@ -309,6 +314,15 @@ mod tests {
             StorageOp::AppendOnPrefix(from, batches(values)),
         ];
         store.write_atomically(ops).expect("written");
+    }
+
+    #[test]
+    fn the_next_round_may_end_with_a_chosen_value_that_exceeds_the_cache() {
+        let mut store = Store::new(Recovered::default());
+        sync(&mut store, 1, 2, 0, &[b"a", b"b", b"c"]);
+        store.shared().evict(Slot(2), Lsn(3), 0);
+        sync(&mut store, 2, 2, 2, &[]);
+        assert_eq!(store.shared().log.ballot(Slot(2)), Some(to_synod(round(2))));
     }
 
     #[test]

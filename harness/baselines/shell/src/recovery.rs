@@ -85,6 +85,7 @@ impl<M: StateMachine> Recovery<M> {
             let value = log.value(slot).expect("only what is applied leaves memory");
             self.state.apply(slot, value.clone(), |_, _| {});
         }
-        log.evict(*known, *last, self.cache_bytes_max);
+        // OmniPaxos may write the last chosen value once more.
+        log.evict(known.previous(), *last, self.cache_bytes_max);
     }
 }
