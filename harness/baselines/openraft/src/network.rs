@@ -14,7 +14,7 @@ use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, alias};
+use openraft::{Config, EmptyNode, OptionalSend, RaftNetworkFactory, alias};
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::Lane;
 use tokio::sync::{mpsc, oneshot};
@@ -25,10 +25,16 @@ use crate::types::{Types, Vote};
 
 /// Requests of one stream without an answer: what raft-rs' inflight window is set to.
 const IN_FLIGHT_MAX: usize = 256;
-/// A stream on which nothing was answered for this long is given up, and the library opens another one.
-const SILENCE_MAX: Duration = Duration::from_millis(1_500);
+/// A stream on which nothing was answered for so many election timeouts is given up, and the library opens another one. On a cold
+/// link, one request may need seven round trips.
+const SILENCE_TIMEOUTS: u32 = 5;
+/// It has at least this long.
+const SILENCE_MIN: Duration = Duration::from_millis(1_500);
 
-pub struct Factory(pub Arc<Shared>);
+pub struct Factory {
+    shared: Arc<Shared>,
+    silence_max: Duration,
+}
 
 /// A way to one peer.
 pub struct Peer {
@@ -36,6 +42,7 @@ pub struct Peer {
     peer: ReplicaId,
     /// Heartbeats overtake entries.
     lane: Lane,
+    silence_max: Duration,
 }
 
 /// One stream of requests, from its first to its end.
@@ -43,6 +50,7 @@ struct Appending<S> {
     shared: Arc<Shared>,
     peer: ReplicaId,
     lane: Lane,
+    silence_max: Duration,
     id: u64,
     requests: Option<S>,
     replies: mpsc::UnboundedReceiver<StreamAppendResult<Types>>,
@@ -64,11 +72,20 @@ impl RaftNetworkFactory<Types> for Factory {
 }
 
 impl Factory {
+    pub fn new(shared: Arc<Shared>, config: &Config) -> Factory {
+        let timeout = Duration::from_millis(config.election_timeout_min);
+        Factory {
+            shared,
+            silence_max: SILENCE_MIN.max(SILENCE_TIMEOUTS * timeout),
+        }
+    }
+
     fn peer(&self, target: u64, lane: Lane) -> Peer {
         Peer {
-            shared: Arc::clone(&self.0),
+            shared: Arc::clone(&self.shared),
             peer: ReplicaId(target as u8),
             lane,
+            silence_max: self.silence_max,
         }
     }
 }
@@ -118,7 +135,7 @@ where
                     }
                     None => self.end(),
                 },
-                () = tokio::time::sleep(SILENCE_MAX), if waiting => {
+                () = tokio::time::sleep(self.silence_max), if waiting => {
                     return Some(Err(NetworkError::from_string("no answer to entries").into()));
                 }
             }
@@ -172,6 +189,7 @@ impl NetStreamAppend<Types> for Peer {
             shared: Arc::clone(&self.shared),
             peer: self.peer,
             lane: self.lane,
+            silence_max: self.silence_max,
             id,
             requests: Some(input),
             replies,

@@ -258,7 +258,8 @@ async fn run(
     founders: Option<BTreeSet<u64>>,
     mut to_propose: mpsc::UnboundedReceiver<Value>,
 ) {
-    let (network, log) = (Factory(Arc::clone(&shared)), LogStore(Arc::clone(&shared)));
+    let network = Factory::new(Arc::clone(&shared), &config);
+    let log = LogStore(Arc::clone(&shared));
     let machine = Machine(Arc::clone(&shared));
     let raft = match Raft::new(id, config, network, log, machine).await {
         Ok(raft) => raft,
