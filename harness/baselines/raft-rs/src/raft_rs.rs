@@ -16,6 +16,7 @@ use synod_engine::metrics::{self, Report};
 use synod_engine::output::Leadership;
 use synod_engine::seams::WalRead;
 use synod_engine::wire::Lane;
+use synod_transport::Limits;
 
 use crate::codec;
 use crate::store::Store;
@@ -30,6 +31,8 @@ synod_engine::define_metrics! {
 /// The library counts time in ticks; heartbeats and elections are a few of them.
 const TICKS_PER_HEARTBEAT: u64 = 3;
 const TICKS_PER_TURN_MAX: u64 = 2 * TICKS_PER_HEARTBEAT;
+/// `batch_append` ignores `max_size_per_msg`, so a follower that catches up gets all that is in memory as one message.
+const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Args, Clone)]
 pub struct Flags {}
@@ -124,6 +127,14 @@ impl Protocol for RaftRs {
     const LIBRARY: &'static str = "raft 0.7.0";
     const SETTINGS: &'static str = "asynchronous persistence, one proposal per turn, batch_append, 256 messages in flight, 1 MiB per message";
     type Flags = Flags;
+
+    fn transport_limits() -> Limits {
+        Limits {
+            data_queue_bytes_max: 2 * MESSAGE_BYTES_MAX,
+            frame_bytes_max: MESSAGE_BYTES_MAX,
+            ..Limits::default()
+        }
+    }
 
     fn start(setting: Setting<Flags>) -> anyhow::Result<RaftRs> {
         let Setting {
@@ -302,7 +313,8 @@ fn send(message: Message, out: &mut Output) {
     let to = ReplicaId(message.to as u8);
     // Entries and what must stay in order with them; the rest is small and urgent.
     let lane = match message.get_msg_type() {
-        MessageType::MsgAppend => Lane::Data,
+        // Each answer to a heartbeat repeats a probe of up to 1 MiB. If heartbeats overtook those, they would flood a narrow link.
+        MessageType::MsgAppend | MessageType::MsgHeartbeat => Lane::Data,
         _ => Lane::Control,
     };
     let (head, body) = codec::encode(message);
