@@ -25,6 +25,10 @@ use crate::recovery::Recovery;
 use crate::replica::Replica;
 use crate::tcp::{TcpConfig, TcpMesh};
 
+/// Timers from here on were made for a long or narrow path, on which values hold up a connection. With shorter ones, heartbeats are
+/// better off among the values: on a quiet connection, TCP needs 200 ms to repeat a lost one.
+const LONG_PATH_RETRANSMIT_NS: u64 = 400_000_000;
+
 #[derive(Parser)]
 #[command(
     about = "One replica of a baseline: the files, flags and promises of `synod replica`, another protocol"
@@ -243,8 +247,12 @@ fn listen(
         replica: config.engine.replica,
         listen: config.file.listen,
         peers,
-        limits,
+        limits: Limits {
+            clients_max: config.file.limits.clients_max.unwrap_or(limits.clients_max),
+            ..limits
+        },
         security,
+        separates_control: config.engine.timers.retransmit_ns >= LONG_PATH_RETRANSMIT_NS,
     };
     let peers = TcpMesh::start(config, &inbox.shared())?;
     Ok((PeerNetwork::Tcp { clients, peers }, inbox))

@@ -46,7 +46,7 @@ impl Network for PeerNetwork {
     fn send(&mut self, to: ReplicaId, lane: Lane, frame: Frame) {
         match self {
             PeerNetwork::Quic(network) => network.send(to, lane, frame),
-            PeerNetwork::Tcp { peers, .. } => peers.send(to, frame),
+            PeerNetwork::Tcp { peers, .. } => peers.send(to, lane, frame),
         }
     }
 

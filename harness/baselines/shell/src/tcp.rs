@@ -35,13 +35,13 @@ synod_engine::define_metrics! {
 const REDIAL: Duration = Duration::from_millis(20);
 /// A connection that takes longer to be made is given up.
 const OPEN_MAX: Duration = Duration::from_secs(5);
-/// Connections that were accepted and did not end yet.
-const ACCEPTED_MAX: usize = 512;
+/// Connections that are accepted beside those of clients: for peers, and for those that have not ended yet.
+const ACCEPTED_SPARE: usize = 64;
 
 /// The links to all peers. Dropping it ends them.
 pub struct TcpMesh {
-    /// Indexed by replica id.
-    links: Vec<Option<Arc<Link>>>,
+    /// Indexed by replica id. The first link of each carries values, and the last one control frames.
+    links: Vec<Vec<Arc<Link>>>,
     dirty: Vec<Arc<Stream>>,
     tasks: Vec<AbortHandle>,
     counters: Arc<Counters>,
@@ -59,6 +59,8 @@ pub struct TcpConfig {
     pub peers: Vec<(ReplicaId, SocketAddr)>,
     pub limits: Limits,
     pub security: Security,
+    /// Whether control frames have a connection of their own, so that heartbeats do not wait behind values.
+    pub separates_control: bool,
 }
 
 #[derive(Default)]
@@ -97,13 +99,15 @@ impl TcpMesh {
         });
         let mut tasks = vec![tokio::spawn(door.accept(listener)).abort_handle()];
         let mut links = Vec::new();
-        links.resize_with(usize::from(synod_engine::ids::REPLICAS_MAX) + 1, || None);
+        links.resize_with(usize::from(synod_engine::ids::REPLICAS_MAX) + 1, Vec::new);
         for (peer, address) in &config.peers {
-            let link = Arc::new(Link::default());
-            links[usize::from(peer.0)] = Some(Arc::clone(&link));
-            let (config, counters) = (config.clone(), Arc::clone(&counters));
-            let dialling = keep_dialling(link, (*peer, *address), config, counters);
-            tasks.push(tokio::spawn(dialling).abort_handle());
+            for _ in 0..=usize::from(config.separates_control) {
+                let link = Arc::new(Link::default());
+                links[usize::from(peer.0)].push(Arc::clone(&link));
+                let (config, counters) = (config.clone(), Arc::clone(&counters));
+                let dialling = keep_dialling(link, (*peer, *address), config, counters);
+                tasks.push(tokio::spawn(dialling).abort_handle());
+            }
         }
         Ok(TcpMesh {
             links,
@@ -116,8 +120,12 @@ impl TcpMesh {
     }
 
     /// Queues a frame, or drops and counts it.
-    pub fn send(&mut self, to: ReplicaId, frame: Frame) {
-        let link = self.links[usize::from(to.0)].as_ref();
+    pub fn send(&mut self, to: ReplicaId, lane: Lane, frame: Frame) {
+        let links = &self.links[usize::from(to.0)];
+        let link = match lane {
+            Lane::Data | Lane::Bulk => links.first(),
+            Lane::Control => links.last(),
+        };
         let stream = link.expect("frames go to peers").lock().clone();
         let bytes = frame.len();
         let has_room = |stream: &Arc<Stream>| stream.waiting_bytes() + bytes <= self.bytes_max;
@@ -221,7 +229,7 @@ impl Door {
                 continue;
             };
             while connections.try_join_next().is_some() {}
-            if connections.len() >= ACCEPTED_MAX {
+            if connections.len() >= self.config.limits.clients_max + ACCEPTED_SPARE {
                 continue;
             }
             let door = Arc::clone(&self);
