@@ -171,12 +171,22 @@ impl Network {
 
     /// The longest way there and back between replicas, rounded up.
     pub fn round_trip_ms_max(&self, replicas: u8) -> u64 {
-        let pairs = (1..=replicas).flat_map(|from| (1..=replicas).map(move |to| (from, to)));
-        let way_ms = pairs.filter(|(from, to)| from != to).map(|(from, to)| {
-            let impairment = self.between(Host::Replica(from), Host::Replica(to));
-            impairment.delay_ms.get() + impairment.jitter_ms.get()
-        });
+        let links = self.between_replicas(replicas);
+        let way_ms = links.map(|link| link.delay_ms.get() + link.jitter_ms.get());
         (2.0 * way_ms.fold(0.0, f64::max)).ceil() as u64
+    }
+
+    /// How long a packet can wait on every link between replicas. Zero unless all have a limited rate.
+    pub fn queue_ms_min(&self, replicas: u8) -> u64 {
+        let queues = self.between_replicas(replicas).map(|link| link.queue());
+        queues.min().flatten().unwrap_or_default().as_millis() as u64
+    }
+
+    fn between_replicas(&self, replicas: u8) -> impl Iterator<Item = Impairment> {
+        (1..=replicas)
+            .flat_map(move |from| (1..=replicas).map(move |to| (from, to)))
+            .filter(|(from, to)| from != to)
+            .map(|(from, to)| self.between(Host::Replica(from), Host::Replica(to)))
     }
 
     /// What packets from one host to another meet.

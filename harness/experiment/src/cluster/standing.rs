@@ -84,8 +84,8 @@ impl Cluster<'_> {
                 return Err(DiskFailed(format!("no leader within {waited} s: {disk}")).into());
             }
             anyhow::bail!(
-                "no leader within {waited} s{reason}: the logs of the replicas are in {}; with --network or --loss, a \
-                 majority must still be able to exchange packets",
+                "no leader within {waited} s{reason}: the logs of the replicas are in {}; with --network or --loss, all \
+                 replicas must still be able to exchange packets",
                 self.layout.results.display()
             );
         }

@@ -5,7 +5,7 @@
 use synod_engine::config::Timers;
 use synod_node::choices::Consistency;
 use synod_node::replica_file::TimersTable;
-use synod_records::system::System;
+use synod_records::system::{Family, System};
 
 use super::Plan;
 
@@ -23,9 +23,9 @@ struct Timeout {
 
 impl Plan {
     /// Replicas that are far from each other have to wait longer before they give each other up, so the timeouts grow with the longest round
-    /// trip. The heartbeats of Synod and raft-rs do not wait for answers, and keep their interval. Leases end before a leader is given up.
+    /// trip. Leases end before a leader is given up.
     pub fn timers(&self) -> TimersTable {
-        let (usual, trip_ms) = (Timers::default(), self.round_trip_ms());
+        let (usual, trip_ms) = (Timers::default(), self.answer_ms());
         let lease_ms = self.has_leases().then_some(LEASE_MS + 5 * trip_ms);
         if trip_ms == 0 && self.shortening().is_none() {
             return TimersTable {
@@ -34,7 +34,10 @@ impl Plan {
             };
         }
         let timeout = self.timeout();
+        // Only raft-rs is better off with fewer heartbeats: each answer to one repeats a long message to a follower that has returned.
+        let is_raft_rs = self.subject.system == System::RaftRs;
         TimersTable {
+            heartbeat_ms: is_raft_rs.then(|| millis(usual.heartbeat_ns) + trip_ms),
             election_timeout_ms: Some(timeout.least_ms),
             election_jitter_ms: Some(timeout.jitter_ms),
             retransmit_ms: Some(millis(usual.retransmit_ns) + 4 * trip_ms),
@@ -56,13 +59,26 @@ impl Plan {
         network.map_or(0, |network| network.round_trip_ms_max(self.replicas))
     }
 
+    /// The round trip for which the timers are made. The libraries fill the queue of a narrow link, and their heartbeats wait there.
+    /// Synod keeps it short, and gets the longer timers only with a fault, where all have to be equal.
+    fn answer_ms(&self) -> u64 {
+        let is_ours = self.subject.system.family(self.subject.transport) == Family::Product;
+        let queue_ms = match &self.network {
+            Some(network) if !is_ours || !self.faults.is_empty() => {
+                network.queue_ms_min(self.replicas)
+            }
+            _ => 0,
+        };
+        self.round_trip_ms().max(queue_ms)
+    }
+
     fn has_leases(&self) -> bool {
         self.mix
             .is_some_and(|mix| mix.consistency == Consistency::Lease)
     }
 
     fn usual_timeout(&self) -> Timeout {
-        let (usual, trip_ms) = (Timers::default(), self.round_trip_ms());
+        let (usual, trip_ms) = (Timers::default(), self.answer_ms());
         Timeout {
             least_ms: millis(usual.election_timeout_ns) + 5 * trip_ms,
             jitter_ms: millis(usual.election_jitter_ns) + trip_ms,
@@ -78,10 +94,10 @@ impl Plan {
         }
     }
 
-    /// The factor that makes this system notice as soon as Synod, if it needs one. A lease has to fit into the usual timeout.
+    /// The factor that makes this system notice as soon as Synod, if it needs one.
     fn shortening(&self) -> Option<f64> {
         let system = self.subject.system;
-        if self.faults.is_empty() || self.has_leases() || system.is_external() {
+        if self.faults.is_empty() || system.is_external() {
             return None;
         }
         let of = |system| detection_ms(system, self.usual_timeout(), self.replicas);
@@ -117,11 +133,26 @@ fn millis(ns: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use synod_network::network::Network;
     use synod_process::progress::Progress;
 
     use super::*;
     use crate::experiment::Experiment;
     use crate::fault::Fault;
+
+    #[test]
+    fn timers_allow_for_the_queue_of_a_narrow_link() {
+        let mut plan = Plan::find(&Experiment::default(), &Progress::new()).expect("it can be run");
+        plan.network = Network::find("narrow").expect("a preset");
+        let mut timeout_ms = |system, kills| {
+            (plan.subject.system, plan.faults) = (system, vec![Fault::kill_leader(1); kills]);
+            plan.timers().election_timeout_ms
+        };
+        assert_eq!(timeout_ms(System::Synod, 0), None);
+        assert_eq!(timeout_ms(System::Omnipaxos, 0), Some(800));
+        assert_eq!(timeout_ms(System::Synod, 1), Some(800));
+        assert_eq!(timeout_ms(System::RaftRs, 1), Some(800));
+    }
 
     #[test]
     fn under_faults_all_libraries_notice_a_silent_leader_equally_soon() {
