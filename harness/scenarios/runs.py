@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 
+LIBRARIES = ("raft-rs", "openraft", "omnipaxos")
 SYNOD = ("synod", "quic")
 TCP = ("raft-rs", "tcp")
 # A run that takes so much longer than its load has failed.

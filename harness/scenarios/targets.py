@@ -29,11 +29,10 @@ from disk import disk, first_write
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from paths import paths
 from reference import reference
-from runs import SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
+from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, steady, steady_lingering
-from uneven import far_failover, partial_failures, uneven
+from uneven import far_failover, hard_paths, partial_failures, uneven
 
-LIBRARIES = ("raft-rs", "openraft", "omnipaxos")
 # The rows of `--only link`.
 LINK = "ethernet-128 ethernet-1k loopback-64 loopback-1024 loopback-16384 lone open-loop slots nine steady beginning kills calm narrow regions".split()
 # The key-value store, whose values have 100 bytes.
@@ -333,6 +332,7 @@ ROWS = [
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
     ("partial", "links that become narrow, and a deaf leader", 5, partial_failures),
     ("far-failover", "the leader dies, on long paths", 6, far_failover),
+    ("hard-paths", "all systems on narrow and long paths", 22, hard_paths),
     ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
 ]
 

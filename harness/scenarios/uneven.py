@@ -1,6 +1,6 @@
 """The rows of targets.py about clusters with one replica that is far away, one disk that hangs, or links that fail in part."""
 
-from runs import p50, summary, throughput
+from runs import LIBRARIES, SYNOD, p50, p99, summary, throughput
 
 FAR = """places = 3
 links."1-3" = { delay_ms = 40 }
@@ -49,6 +49,25 @@ def far_failover(runs):
     cases.append(("five regions", [*full, "--network", "5-region", "--replicas", 5], "kill leader at 4s for 6s", 10))
     cases.append(("600 ms, default timers", ["--rate", 200, "--fault", "delay 300ms at 0s for 14s"], "kill leader at 6s", 14))
     return during_faults(runs, cases)
+
+
+def hard_paths(runs):
+    """All systems with commands of 1 KiB, where a fixed time or limit in an adapter of ours would show. The libraries use plaintext TCP."""
+    subjects = [SYNOD, *((library, "tcp") for library in LIBRARIES)]
+    kill = ["--fault", "kill leader at 2s for 6s"]
+    cases = [
+        ("narrow, full", ["--network", "narrow"], 8),
+        ("narrow, the leader dies", ["--network", "narrow", "--rate", 600, *kill], 18),
+        ("three regions, the leader dies", ["--network", "5-region", "--rate", 3000, *kill], 18),
+    ]
+    figures, before = {}, len(runs.failures)
+    for name, load, seconds in cases:
+        found = runs.several([*load, "--payload", 1024, "--segment-mib", 64], subjects, seconds=seconds, warmup=1)
+        for (system, _), results in zip(subjects, found):
+            figures[f"{name}, {system}: commands/s"] = summary(round(throughput(result)) for result in results)
+            figures[f"{name}, {system}: p99, ms"] = summary(p99(result) / 1000 for result in results)
+    runs.excuse_rate(before)
+    return figures
 
 
 def during_faults(runs, cases):
