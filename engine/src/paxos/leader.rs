@@ -249,8 +249,13 @@ impl Leader {
             Some(pace) => Some(pace.bytes_within(INTAKE_NS)),
             None => self.flow.bytes_within(INTAKE_NS),
         };
+        // While a long link grows, its rate says little about what it will carry in a moment.
+        let least = match self.flow.ramp_bytes {
+            0 => INTAKE_BYTES_MIN,
+            _ => INTAKE_BYTES_MIN.max(config.limits.window_bytes_max),
+        };
         bytes.map_or(intake_bytes_max, |bytes| {
-            bytes.max(INTAKE_BYTES_MIN).min(intake_bytes_max)
+            bytes.max(least).min(intake_bytes_max)
         })
     }
 

@@ -7,7 +7,7 @@ use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
 
 use crate::ballot;
-use crate::one::{MS, One, config, heartbeat, leading, request, set};
+use crate::one::{MS, One, accepted, config, heartbeat, leading, request, set};
 
 pub fn measure(one: &mut One, peer: u8, (shortest_ms, overdue_ms): (u64, u64)) {
     let round_trip = RoundTrip {
@@ -176,6 +176,29 @@ fn a_new_leader_stays_ahead_of_a_link_that_grows() {
         let sent = (0..9).flat_map(|_| one.step(Input::Entry(request(200_000).into())));
         assert_eq!(sent.filter(|sent| sent.to.contains(peer)).count(), expected);
     }
+}
+
+#[test]
+fn a_leader_does_not_refuse_requests_by_the_rate_of_a_link_that_still_grows() {
+    let (mut one, own) = One::established(config(3));
+    let round_trip = RoundTrip {
+        window_bytes: 64_000,
+        ..RoundTrip::steady(120 * MS)
+    };
+    let peer = ReplicaId(2);
+    one.step(Input::RoundTrip { peer, round_trip });
+    for _ in 0..40 {
+        one.step(Input::Entry(request(20_000).into()));
+    }
+    let limits_mib = [120, 240, 360].map(|ms| {
+        let proposed = one.replica.commit_index().0 + one.replica.in_flight_slots();
+        one.at(ms)
+            .receive(2, heartbeat(own, HeartbeatRole::Follower, 1));
+        one.receive(2, accepted(own, proposed));
+        one.step(Input::RoundTrip { peer, round_trip });
+        one.replica.intake_limit() >> 20
+    });
+    assert_eq!(limits_mib, [4, 4, 0]);
 }
 
 /// The round of the first ballot of a replica with these round trips to its peers.
