@@ -16,6 +16,8 @@ const RETRY_US_UNKNOWN: u32 = 20_000;
 const MEASURE_NS: u64 = 10_000_000;
 /// The rate while nothing has drained for a long time. It says nothing about the time after that.
 const STALLED_RATE: u64 = 1;
+/// The limit of the path is so many times higher for a session that has not had its share of it.
+const SHARE_PATH_FACTOR: usize = 3;
 /// While a session is kept out, it may exceed the limit of the path by one byte for so many that leave the intake.
 const DRAINED_PER_PATH_BYTE: u64 = 2;
 /// The same for the second half of the memory. That soon ends, and then it no longer shows who has waited longer.
@@ -46,8 +48,9 @@ pub struct Pace {
     /// Shares start again from zero whenever everything that was waiting has drained.
     generation: u64,
     generation_ends: u64,
-    /// Sessions that contributed during this generation.
+    /// Sessions that contributed during this generation, and during the one before.
     sessions: u64,
+    sessions_before: u64,
     /// How much should wait at most for the path to the followers, if the protocol says so.
     pub path_limit: Option<usize>,
 }
@@ -73,7 +76,7 @@ impl Pace {
         if self.drained >= self.generation_ends {
             self.generation += 1;
             self.generation_ends = self.drained + self.waiting;
-            self.sessions = 0;
+            self.sessions_before = std::mem::take(&mut self.sessions);
         }
         let elapsed = now.since(self.measured_at);
         if self.left == 0 {
@@ -162,9 +165,21 @@ impl Pace {
         let missed = share.refused_at.map_or(0, |at| self.drained - at);
         let exceeds = |room: usize, per_byte: u64| self.waiting >= room as u64 + missed / per_byte;
         let gives_way = bytes > SESSION_TURN_BYTES && self.expected > 0;
-        let exceeds_path = |room| exceeds(room, DRAINED_PER_PATH_BYTE);
+        let exceeds_path = |room| {
+            exceeds(room, DRAINED_PER_PATH_BYTE)
+                && (self.exceeds_share(bytes, share, room / 2)
+                    || exceeds(SHARE_PATH_FACTOR * room, DRAINED_PER_PATH_BYTE))
+        };
         self.path_limit.is_some_and(exceeds_path)
             || gives_way && exceeds(limit / 2, DRAINED_PER_MEMORY_BYTE)
+    }
+
+    /// Whether a session would get more than an equal part of `room` in this generation. Only the beginning of a long request counts,
+    /// since all of it would never fit.
+    fn exceeds_share(&self, bytes: usize, share: &Share, room: usize) -> bool {
+        let had = share.bytes * u64::from(share.generation == self.generation);
+        let sessions = self.sessions.max(self.sessions_before).max(1);
+        had + bytes.min(SESSION_TURN_BYTES) as u64 > room as u64 / sessions
     }
 
     /// When a client should retry a refused request of `bytes` bytes: after the clients refused before it, so that
@@ -360,6 +375,22 @@ mod tests {
         let mut share = Share::default();
         let admitted = (0..1_000).filter(|_| pace.takes(&mut share, 5_000, (true, 1 << 20)));
         assert_eq!(admitted.count(), 1);
+    }
+
+    #[test]
+    fn a_session_that_has_not_had_its_share_of_a_full_path_gets_in_up_to_a_limit() {
+        // Of a crowd of sessions that each have one request, behind one that has filled the intake.
+        for (bytes, expected) in [(1_000, 50), (20_000, 3), (100_000, 2)] {
+            let mut pace = Pace {
+                path_limit: Some(100_000),
+                ..Pace::default()
+            };
+            let mut takes = |share: &mut Share, bytes| pace.takes(share, bytes, (true, 1 << 30));
+            let mut greedy = Share::default();
+            assert!(takes(&mut greedy, 100_000) && !takes(&mut greedy, 1));
+            let admitted = (0..1_000).filter(|_| takes(&mut Share::default(), bytes));
+            assert_eq!(admitted.count(), expected, "{bytes} bytes");
+        }
     }
 
     #[test]
