@@ -61,7 +61,7 @@ pub struct Admission {
     pub counters: Counters,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct SessionProgress {
     next: CommandNumber,
     held_wanted: CommandNumber,
@@ -235,11 +235,7 @@ impl Admission {
             self.counters.refused_unknown_session += 1;
             return refuse(request.first, Reason::UnknownSession);
         };
-        let taken = self.next.entry(request.session).or_insert(SessionProgress {
-            next: last.plus(1),
-            held_wanted: CommandNumber(0),
-            share: Share::default(),
-        });
+        let taken = self.next.entry(request.session).or_default();
         // Executed commands count as admitted even if the record of that is gone: the client may have moved past them
         // and would never resend them.
         taken.next = taken.next.max(last.plus(1));
@@ -276,7 +272,9 @@ impl Admission {
         let sender = (client, &mut taken.share);
         if let Err(retry_after_us) = self.room.admit(sender, &request, has_room, limits) {
             self.counters.refused_busy += 1;
-            return refuse(next, Reason::Busy { retry_after_us });
+            // The replies that were asked for again are refused with it.
+            let expected = repeated.first().map_or(next, |_| request.first);
+            return refuse(expected, Reason::Busy { retry_after_us });
         }
         self.counters.requests_admitted += 1;
         let fresh = skip(request, next);

@@ -61,12 +61,17 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
 
     pub(super) fn attach(&mut self, client: ClientId, session: SessionId, token: u64) {
         let (sessions, applied) = (&self.state.sessions, self.state.applied());
+        let before = self.admission.route(session).filter(|it| *it != client);
         let attaching = self
             .admission
             .attach(client, session, token, sessions, applied);
-        if let AttachVerdict::Refused(reason) = attaching {
-            self.refuse(client, session, CommandNumber(0), reason);
-        }
+        let (refused, reason) = match (attaching, before) {
+            (AttachVerdict::Refused(reason), _) => (client, reason),
+            // If this has come late over a former connection, the present one would wait for its replies in vain.
+            (AttachVerdict::Attached, Some(before)) => (before, Reason::NotAttached),
+            (AttachVerdict::Attached | AttachVerdict::Unknown, _) => return,
+        };
+        self.refuse(refused, session, CommandNumber(0), reason);
     }
 
     pub(super) fn close(&mut self, now: Time, client: ClientId, session: SessionId) {

@@ -462,3 +462,22 @@ fn who_finds_no_room_among_active_sessions_is_told_to_come_back() {
     }
     assert_eq!(fixture.open(7, CLIENT), OpenVerdict::New);
 }
+
+/// Its client would otherwise wait for those replies, and have no room to send anything else.
+#[test]
+fn a_refusal_includes_the_commands_whose_replies_were_not_repeated() {
+    let mut fixture = Fixture::new();
+    fixture.frame(1, 2);
+    fixture.has_room = false;
+    let verdict = fixture.admit(1, 3);
+    assert!(
+        matches!(
+            verdict,
+            RequestVerdict::Refuse {
+                expected: CommandNumber(1),
+                ..
+            }
+        ),
+        "{verdict:?}"
+    );
+}
