@@ -10,7 +10,7 @@ mod routing;
 mod runs;
 mod session;
 
-pub use config::SessionConfig;
+pub use config::{SessionConfig, resend_delay_ns};
 pub use event::{Event, SessionCounters, SessionError, SubmitError};
 pub use runs::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX};
 pub use session::{BUSY_NS_MAX, Session};

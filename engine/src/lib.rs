@@ -76,6 +76,7 @@
 //!     outstanding_max: 100,
 //!     request_bytes_max: 64 << 10,
 //!     retry_after_ns: 1_000_000_000,
+//!     resend_delay_ns: 0,
 //!     deadline_ns: 10_000_000_000,
 //! });
 //! client.on_connected(Time(0), REPLICA);

@@ -429,6 +429,7 @@ fn a_reader_asks_without_a_session_and_gives_up_at_the_deadline() {
         outstanding_max: 3,
         request_bytes_max: 1_000,
         retry_after_ns: 500 * MS,
+        resend_delay_ns: 0,
         deadline_ns: 2_000 * MS,
     });
     world.lead(1);

@@ -5,6 +5,8 @@ use crate::ids::ReplicaSet;
 use crate::sessions::SESSION_OUTSTANDING_MAX;
 use crate::wire::client::ReadMode;
 
+const RESEND_DELAY_NS_MAX: u64 = 10_000_000_000;
+
 /// The configuration of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionConfig {
@@ -20,9 +22,18 @@ pub struct SessionConfig {
     /// Maximum bytes of one run of commands or queries, with the header of its request. It must not exceed the `request_bytes_max` of the replicas,
     /// which is [`REQUEST_BYTES_MAX`](super::REQUEST_BYTES_MAX) by default.
     pub request_bytes_max: usize,
-    /// If nothing comes back for this long, the oldest request is resent. A long one has at least the time that it takes at 4 Mbit/s.
+    /// If nothing comes back for this long, other replicas are tried. A long request has at least the time that it takes at 4 Mbit/s.
     /// Soon after a late reply, the time is doubled. Where answers keep being slow, it is twice their latency, up to four seconds.
     pub retry_after_ns: u64,
+    /// While the leader is known and connected, the others are only asked who leads, and nothing is resent for this much longer.
+    /// The same holds for queries at another replica, while bytes come from there.
+    /// See [`resend_delay_ns`]. It should be zero if a connection can lose frames without ending.
+    pub resend_delay_ns: u64,
     /// If a command is not answered within this time, it is reported as late.
     pub deadline_ns: u64,
+}
+
+/// The [`SessionConfig::resend_delay_ns`] for QUIC or TCP: half of the deadline, and at most ten seconds.
+pub fn resend_delay_ns(deadline_ns: u64) -> u64 {
+    RESEND_DELAY_NS_MAX.min(deadline_ns / 2)
 }

@@ -100,6 +100,11 @@ impl PendingQueries {
         Some(answers)
     }
 
+    /// Whether an answer was dropped because it came before its turn.
+    pub fn are_overtaken(&self) -> bool {
+        self.overtaker.is_some()
+    }
+
     /// The target has sent these answers. If they are known already, it is working through what was sent twice, and is not silent.
     pub fn note_repeated(&mut self, now: Time, answers: &Answers) {
         if answers.first.plus(answers.count) <= self.runs.acknowledged() {

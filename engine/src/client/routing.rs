@@ -98,7 +98,16 @@ impl Routing {
     ///
     /// A higher ballot without a leader does not change the target: a candidate on the far side of a partition
     /// announces one too, and a target that has really lost its leadership will refuse requests.
-    pub fn announced(&mut self, ballot: Ballot, leader: Option<ReplicaId>) -> bool {
+    pub fn announced(
+        &mut self,
+        from: ReplicaId,
+        ballot: Ballot,
+        leader: Option<ReplicaId>,
+    ) -> bool {
+        if leader.is_none() && ballot.round == self.ballot.round {
+            // If the leader says so itself, it has forgotten what it had admitted, even if it carries on with the same ballot.
+            self.leader.take_if(|leader| *leader == from);
+        }
         let news = ballot > self.ballot || (ballot == self.ballot && self.leader.is_none());
         if !news {
             return false;
@@ -194,23 +203,23 @@ mod tests {
     #[test]
     fn the_highest_ballot_wins() {
         let mut routing = Routing::new(ReplicaSet::first(3), 0);
-        assert!(routing.announced(ballot(2, 2), Some(ReplicaId(2))));
-        assert!(!routing.announced(ballot(1, 1), Some(ReplicaId(1))));
+        assert!(routing.announced(ReplicaId(3), ballot(2, 2), Some(ReplicaId(2))));
+        assert!(!routing.announced(ReplicaId(3), ballot(1, 1), Some(ReplicaId(1))));
         assert_eq!(routing.leader(), Some(ReplicaId(2)));
         // Somebody is a candidate: the target stays until it refuses.
-        assert!(!routing.announced(ballot(3, 3), None));
+        assert!(!routing.announced(ReplicaId(3), ballot(3, 3), None));
         assert_eq!(routing.target(), Some(ReplicaId(2)));
-        assert!(routing.announced(ballot(3, 3), Some(ReplicaId(3))));
+        assert!(routing.announced(ReplicaId(3), ballot(3, 3), Some(ReplicaId(3))));
         assert_eq!(routing.target(), Some(ReplicaId(3)));
         // No member of this cluster.
-        assert!(!routing.announced(ballot(4, 9), Some(ReplicaId(9))));
+        assert!(!routing.announced(ReplicaId(3), ballot(4, 9), Some(ReplicaId(9))));
     }
 
     #[test]
     fn queries_that_anybody_may_answer_go_to_who_does_not_lead() {
         let mut routing = Routing::new(ReplicaSet::first(3), 0);
         assert_eq!((routing.reader(), routing.lacks_reader()), (None, false));
-        routing.announced(ballot(2, 1), Some(ReplicaId(1)));
+        routing.announced(ReplicaId(3), ballot(2, 1), Some(ReplicaId(1)));
         routing.connected(ReplicaId(1));
         assert_eq!(routing.reader(), Some(ReplicaId(1)), "there is no other");
         assert!(!routing.reads_from_leader());

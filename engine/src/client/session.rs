@@ -7,6 +7,7 @@
 mod answers;
 mod held;
 mod queries;
+mod silence;
 
 use bytes::Bytes;
 
@@ -25,9 +26,6 @@ use super::runs::{OUTSTANDING_BYTES_MAX, Run, Runs};
 use held::HeldCommands;
 
 pub use answers::BUSY_NS_MAX;
-
-/// The retry delay doubles up to this factor as long as nothing comes back.
-const RETRY_FACTOR_MAX: u64 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -68,6 +66,8 @@ pub struct Session {
     retry_factor: u64,
     /// A reply took longer than `retry_after_ns`, so until then others have twice that time.
     slow_until: Time,
+    /// The leader was silent, and is given until then.
+    postponed_until: Time,
     /// The target may not know yet that this connection belongs to the session.
     attach_due: bool,
     /// Everything was resent because the target did not know this connection. Whatever it refused before that is
@@ -79,6 +79,8 @@ pub struct Session {
     wishes_others: bool,
     /// When queries that any replica may answer last went to another one, or one was doubted.
     reader_changed_at: Time,
+    /// See [`Session::note_arrivals`].
+    reader_heard_at: Time,
     /// How often they were taken from the leader only because time had passed.
     reader_returns: u32,
     events: Queue<Event>,
@@ -109,11 +111,13 @@ impl Session {
             waiting_since: Time::default(),
             retry_factor: 1,
             slow_until: Time::default(),
+            postponed_until: Time::default(),
             attach_due: false,
             attaching: false,
             probing: false,
             wishes_others: false,
             reader_changed_at: Time::default(),
+            reader_heard_at: Time::default(),
             reader_returns: 0,
             events: Queue::default(),
             counters: SessionCounters::default(),
@@ -258,7 +262,7 @@ impl Session {
     pub fn on_message(&mut self, now: Time, from: ReplicaId, message: ServerMessage) {
         match message {
             ServerMessage::Leader { ballot, leader } => {
-                let changed = self.routing.announced(ballot, leader);
+                let changed = self.routing.announced(from, ballot, leader);
                 self.probing &= !changed;
                 self.redirected(now, changed);
                 self.spare_leader(now);
@@ -296,19 +300,7 @@ impl Session {
         }
         self.paused_until.take_if(|until| *until <= now);
         self.try_other_reader(now);
-        if self.retry_at().is_some_and(|at| now >= at) {
-            self.counters.retries += 1;
-            self.wishes_others = true;
-            self.retry_factor = (self.retry_factor * 2).min(RETRY_FACTOR_MAX);
-            self.allowance.on_silence(self.on_the_way());
-            // A stalled leader already has all the requests, and another replica could only send the session back to
-            // it.
-            self.probing = true;
-            if self.routing.rotate() {
-                self.counters.redirects += 1;
-            }
-            self.restart(now);
-        }
+        self.handle_silence(now);
     }
 
     /// When [`Session::tick`] or [`Session::poll`] next has something to do, if nothing else happens.

@@ -1,5 +1,7 @@
 //! A client whose replicas send it away.
 
+mod silence;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -23,6 +25,7 @@ fn config(reads: ReadMode) -> SessionConfig {
         outstanding_max: 10,
         request_bytes_max: 1_000,
         retry_after_ns: 500 * MS,
+        resend_delay_ns: 0,
         deadline_ns: 10_000 * MS,
     }
 }
@@ -124,7 +127,11 @@ fn sent(client: &mut Session, now: Time) -> Vec<u8> {
 
 /// A client that has sent a query to replica 2, while replica 1 leads.
 fn reading() -> Session {
-    let mut client = Session::reader(config(ReadMode::Stale));
+    reading_with(config(ReadMode::Stale))
+}
+
+fn reading_with(config: SessionConfig) -> Session {
+    let mut client = Session::reader(config);
     for replica in [1, 2] {
         client.on_connected(Time(0), ReplicaId(replica));
     }

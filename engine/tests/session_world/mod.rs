@@ -80,6 +80,7 @@ impl World {
             outstanding_max: 1_000_000,
             request_bytes_max: synod_engine::client::REQUEST_BYTES_MAX,
             retry_after_ns: 500 * MS,
+            resend_delay_ns: 0,
             deadline_ns: 3_600_000 * MS,
         };
         World {

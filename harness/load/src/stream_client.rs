@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use bytes::{BufMut, Bytes, BytesMut};
-use synod_engine::client::{Event, Session, SessionConfig};
-use synod_engine::ids::{ClusterId, CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
+use synod_engine::client::{Event, Session, SessionConfig, resend_delay_ns};
+use synod_engine::ids::{
+    ClusterId, CommandNumber, REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time,
+};
 use synod_engine::wire::client::{ReadMode, ServerMessage};
 use synod_transport::ClientCounters;
 use synod_transport::client::Arrived;
@@ -25,7 +27,7 @@ use crate::stream::{self, Frames, Stream};
 
 /// Who sends, as a connection begins: the cluster, and the replica or 0 for a client.
 pub const HELLO_BYTES: usize = 17;
-/// If nothing comes back for this long, the oldest request is sent again: as Synod's client library does it.
+/// The same as in Synod's client library.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// The longest frame of a replica: the replies of one batch.
 const REPLIES_BYTES_MAX: usize = 16 << 20;
@@ -69,6 +71,8 @@ struct Core {
 struct State {
     session: Session,
     streams: BTreeMap<ReplicaId, Arc<Stream>>,
+    /// When a frame last came from each replica.
+    heard_at: [Time; REPLICAS_MAX as usize + 1],
     events: VecDeque<Event>,
     /// Replies that the user has not taken: they count as outstanding.
     untaken: u64,
@@ -99,12 +103,14 @@ impl StreamClient {
             outstanding_max: config.outstanding_max,
             request_bytes_max: config.request_bytes_max,
             retry_after_ns: RETRY_AFTER.as_nanos() as u64,
+            resend_delay_ns: resend_delay_ns(config.deadline.as_nanos() as u64),
             deadline_ns: config.deadline.as_nanos() as u64,
         });
         let core = Rc::new(Core {
             state: RefCell::new(State {
                 session,
                 streams: BTreeMap::new(),
+                heard_at: Default::default(),
                 events: VecDeque::new(),
                 untaken: 0,
                 untaken_answers: 0,
@@ -290,6 +296,10 @@ impl Core {
         loop {
             let deadline = {
                 let mut state = self.state.borrow_mut();
+                let heard_at = state.heard_at;
+                state
+                    .session
+                    .note_arrivals(|id| heard_at[usize::from(id.0)]);
                 state.session.tick(self.now());
                 let deadline = state.session.deadline();
                 self.alarm.set(deadline);
@@ -345,9 +355,11 @@ impl Core {
                 return error;
             }
             let mut state = self.state.borrow_mut();
+            let now = self.now();
+            state.heard_at[usize::from(from.0)] = now;
             for frame in arrived.drain(..) {
                 match ServerMessage::decode(frame) {
-                    Ok(message) => state.session.on_message(self.now(), from, message),
+                    Ok(message) => state.session.on_message(now, from, message),
                     Err(error) => return io::Error::new(io::ErrorKind::InvalidData, error),
                 }
             }

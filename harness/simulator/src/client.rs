@@ -1,5 +1,7 @@
 //! A simulated client: the production session with a workload. It checks every reply as it arrives.
 
+mod copies;
+
 use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -7,8 +9,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::client::{Event, Session, SessionConfig};
 use synod_engine::ids::{ClientId, CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::machine::kv::KvCommand;
-use synod_engine::wire::FRAME_PREFIX_BYTES;
-use synod_engine::wire::client::{ClientMessage, Replies, Request, ServerMessage};
+use synod_engine::wire::client::{ClientMessage, Replies, ServerMessage};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::checker::{Agreement, LINEARIZABLE, Model, Violation};
@@ -27,6 +28,7 @@ pub struct Client {
     pub index: usize,
     pub plan: ClientPlan,
     session: Session,
+    resend_delay_ns: u64,
     session_id: Option<SessionId>,
     token: u64,
     replicas: u8,
@@ -62,12 +64,19 @@ struct Operation {
 }
 
 impl Client {
-    pub fn new(index: usize, plan: ClientPlan, replicas: u8, mut random: Random) -> Client {
+    pub fn new(
+        index: usize,
+        plan: ClientPlan,
+        replicas: u8,
+        resend_delay_ns: u64,
+        mut random: Random,
+    ) -> Client {
         let token = random.draw();
         Client {
             index,
             plan,
-            session: session(&plan, replicas, token),
+            session: session(&plan, replicas, token, resend_delay_ns),
+            resend_delay_ns,
             session_id: None,
             token,
             replicas,
@@ -141,7 +150,7 @@ impl Client {
     /// Abandons its session with everything under way, and opens another one.
     pub fn abandon(&mut self, now: u64) {
         self.token = self.random.draw();
-        self.session = session(&self.plan, self.replicas, self.token);
+        self.session = session(&self.plan, self.replicas, self.token, self.resend_delay_ns);
         self.session_id = None;
         self.operations.clear();
         self.reader.iter_mut().for_each(Reader::abandon);
@@ -432,58 +441,9 @@ impl Client {
         }
         Ok(())
     }
-
-    /// Requests sent in the current session, or sometimes in the previous one.
-    pub fn sent(&self, random: &mut Random) -> Option<&SentCommands> {
-        if random.permille(300) && self.sent_before.is_some() {
-            return self.sent_before.as_ref();
-        }
-        self.sent.as_ref()
-    }
-
-    /// The first message that this client sends on a new connection.
-    pub fn attach(&self) -> Option<Bytes> {
-        let message = ClientMessage::Attach {
-            session: self.session_id?,
-            token: self.token,
-        };
-        Some(message.encode().slice(FRAME_PREFIX_BYTES..))
-    }
-
-    /// The last request, as another client might send it over a different connection.
-    pub fn last_request(&self) -> Option<Bytes> {
-        self.last_request.clone()
-    }
-
-    /// A request with different commands under numbers that this client has sent but that were not answered yet, as an
-    /// attacker might send it after guessing the session.
-    pub fn forged_request(&mut self) -> Option<Bytes> {
-        let session = self.session_id?;
-        let first = self.operations.front()?.number;
-        let count = self
-            .sent_end
-            .0
-            .checked_sub(first.0)
-            .filter(|count| *count > 0)?;
-        let mut commands = BytesMut::new();
-        for _ in 0..count {
-            let command = self.command();
-            commands.put_u32_le(command.len() as u32);
-            commands.put_slice(&command);
-        }
-        let request = Request {
-            session,
-            first,
-            acknowledged: first,
-            count: count as u32,
-            commands: commands.freeze(),
-        };
-        let frame = ClientMessage::Request(request).encode();
-        Some(frame.slice(FRAME_PREFIX_BYTES..))
-    }
 }
 
-fn session(plan: &ClientPlan, replicas: u8, token: u64) -> Session {
+fn session(plan: &ClientPlan, replicas: u8, token: u64, resend_delay_ns: u64) -> Session {
     Session::new(SessionConfig {
         replicas: ReplicaSet::first(replicas),
         token,
@@ -491,6 +451,7 @@ fn session(plan: &ClientPlan, replicas: u8, token: u64) -> Session {
         outstanding_max: plan.window,
         request_bytes_max: synod_engine::client::REQUEST_BYTES_MAX,
         retry_after_ns: plan.retry_after_ns,
+        resend_delay_ns,
         deadline_ns: DEADLINE_NS,
     })
 }

@@ -1,6 +1,7 @@
 //! What is drawn from a seed (swarm testing, Groce et al., ISSTA 2012): the size of the cluster, its limits and
 //! timers, which faults strike and how often, and what the clients do. Some seeds are calm and some are hell.
 
+mod clients;
 mod datagrams;
 mod queries;
 mod replication;
@@ -385,28 +386,6 @@ impl Plan {
             }),
         };
         self.client_delay_ns = random.one_of(&[20 * US, 200 * US, 2 * MS]);
-    }
-
-    fn draw_clients(&mut self, random: &mut Random) {
-        let clients = random.between(1, 6);
-        let per_second = random.one_of(&[5, 20, 30, 60, 120]);
-        let keys = random.one_of(&[1, 3, 10]);
-        let impatient = self.faults.contains(Fault::ClientRetry);
-        for _ in 0..clients {
-            let window = random.one_of(&[1, 2, 8, 16]);
-            let run = random.between(1, u64::from(window).min(8)) as u32;
-            let value_bytes = random.one_of(&[0, 16, 100, 300]);
-            let retry = random.one_of(&[200, 400, 1_000]) * MS;
-            let hasty = random.one_of(&[2, 10, 50]) * MS;
-            self.clients.push(ClientPlan {
-                window,
-                run,
-                value_bytes,
-                keys,
-                think_ns: S * clients * u64::from(run).div_ceil(2) / per_second,
-                retry_after_ns: if impatient { hasty } else { retry },
-            });
-        }
     }
 
     /// Scheduled faults strike on average this often.

@@ -186,7 +186,7 @@ impl Asked {
             retry_after_ns: 10 * SENT_AT,
         };
         let (agreement, model) = (Agreement::new(Quorums::majority(1)), Model::default());
-        let mut client = Client::new(0, plan, 1, Random::new(1, 1));
+        let mut client = Client::new(0, plan, 1, 0, Random::new(1, 1));
         let hears = |client: &mut Client, message| {
             client
                 .on_message(SENT_AT, ME, message, &agreement, &model)

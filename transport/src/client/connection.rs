@@ -116,6 +116,7 @@ impl Dialler {
     /// An attempt was given up. It may have succeeded a moment before, and then the clients would go on writing to a connection
     /// that is closed.
     fn abandon(&self) {
+        self.set_answering(false);
         let has_succeeded = self.clients.lock().replica(self.replica).up.is_some();
         if has_succeeded {
             self.clients.left(self.replica);
@@ -172,6 +173,10 @@ impl Dialler {
         self.clients.lock().search.is_told_of(self.replica)
     }
 
+    fn set_answering(&self, is_answering: bool) {
+        self.clients.lock().replica(self.replica).is_answering = is_answering;
+    }
+
     fn leads(&self) -> bool {
         let leader = self.clients.lock().search.leader();
         leader.is_some_and(|(_, leader)| leader == self.replica)
@@ -213,6 +218,7 @@ impl Dialler {
         let addresses = self.lookup.addresses().await?;
         for address in addresses {
             let dialled = self.dial_at(address).await;
+            self.set_answering(false);
             self.persistence
                 .doubt(matches!(dialled, Err(HandshakeError::Absent)));
             match dialled {
@@ -243,6 +249,7 @@ impl Dialler {
                 Err(error) if error.is_answer_to_inquiry() => from_other_port = false,
                 ended => return ended,
             }
+            self.set_answering(true);
         }
         self.call(address, &self.dialling.handshake, from_other_port)
             .await

@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use synod_engine::client::{Session, SessionConfig, SubmitError};
+use synod_engine::client::{Session, SessionConfig, SubmitError, resend_delay_ns};
 use synod_engine::ids::{ClusterId, CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::prefetch::{Prefetch, Region};
 use synod_engine::wire::client::{LENGTH_BYTES, ReadMode, ReplicaStatus, Replies};
@@ -54,7 +54,7 @@ pub use self::query::Answer;
 pub use self::replicated::PendingReply;
 pub use synod_engine::client::{OUTSTANDING_BYTES_MAX, REQUEST_BYTES_MAX, SessionError};
 
-/// If nothing comes back for this long, the oldest request is resent. One of more than 250 kB has longer, and so has any on a slow path.
+/// If nothing comes back for this long, the other replicas are asked. A request of more than 250 kB has longer, and so has any on a slow path.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// How long [`Client::close`] waits until the replicas know.
 const CLOSE_WAIT: Duration = Duration::from_millis(300);
@@ -436,6 +436,7 @@ fn session_config(config: &ClientConfig, token: u64) -> Result<SessionConfig, Cl
         outstanding_max: config.outstanding_max,
         request_bytes_max: config.request_bytes_max,
         retry_after_ns: nanos(RETRY_AFTER),
+        resend_delay_ns: resend_delay_ns(nanos(config.deadline)),
         deadline_ns: nanos(config.deadline),
     })
 }

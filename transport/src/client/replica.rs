@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_engine::ids::{Ballot, ReplicaId};
+use synod_engine::ids::{Ballot, ReplicaId, Time};
 use synod_engine::wire::client::{ReplicaStatus, ServerMessage};
 use tokio::sync::{Notify, oneshot};
 
 use super::refusal::Refusal;
 use crate::address::Address;
 use crate::driver::streams::OutStream;
+use crate::quic::Connection;
 
 /// The number of consecutive refusals for lack of a place after which this is reported as an error.
 const CROWDED_LOOKS: u32 = 3;
@@ -27,6 +28,11 @@ pub struct ReplicaState {
     /// The connection, if it can be used, and what is queued for it.
     pub up: Option<(usize, OutStream)>,
     was_up: bool,
+    /// A session has waited long for it.
+    pub needs_ping: bool,
+    /// When bytes of its stream last came, and how many had come by then.
+    pub heard_at: Time,
+    received_bytes: u64,
     pub status: Vec<oneshot::Sender<ReplicaStatus>>,
     /// Who waits for the answer to an order, such as to hand over.
     pub order: Option<oneshot::Sender<ServerMessage>>,
@@ -43,6 +49,8 @@ pub struct ReplicaState {
     pub wanted: Arc<Notify>,
     /// It was told so since the last attempt failed.
     pub is_wanted: bool,
+    /// It has answered the attempt that is under way.
+    pub is_answering: bool,
 }
 
 impl ReplicaState {
@@ -58,6 +66,16 @@ impl ReplicaState {
         std::mem::replace(&mut self.was_up, true)
     }
 
+    /// Notes signs of life on its connection, and asks for one if that is needed.
+    pub fn watch(&mut self, quic: &mut Connection, now: impl FnOnce() -> Time) {
+        if self.received_bytes != quic.received_bytes() {
+            (self.received_bytes, self.heard_at) = (quic.received_bytes(), now());
+        }
+        if std::mem::take(&mut self.needs_ping) {
+            quic.ping();
+        }
+    }
+
     /// Its port has refused a packet, or another attempt.
     pub fn doubt(&mut self) {
         self.is_doubted = true;
@@ -67,6 +85,11 @@ impl ReplicaState {
     /// Whether its task waits before it tries again.
     pub fn is_missed(&self) -> bool {
         self.is_doubted || (self.up.is_none() && self.failure.is_some())
+    }
+
+    /// Whether a new attempt would reach it sooner than what its task is doing.
+    pub fn needs_call(&self) -> bool {
+        self.is_missed() && !self.is_answering
     }
 
     pub fn disconnected(&mut self, reason: String, refused: Refusal) {

@@ -56,6 +56,8 @@ pub struct Core {
     learned: watch::Sender<Vec<(ReplicaId, Address)>>,
     /// What the other connections of this process have to be told.
     news: News,
+    /// Until then, the silence of the leader has been dealt with.
+    doubts_from: Time,
     /// Whether these connections are listed among those that wait for a spare one.
     awaits_spare: bool,
     members: Vec<Option<Box<Member>>>,
@@ -91,6 +93,7 @@ impl Shared {
                 search,
                 learned: watch::Sender::default(),
                 news: News::default(),
+                doubts_from: Time::default(),
                 awaits_spare: false,
                 members: Vec::new(),
                 by_session: IdMap::default(),
@@ -185,13 +188,16 @@ impl Shared {
     /// waiting for the room that there is now.
     pub fn write(&self, replica: ReplicaId, connection: usize, quic: &mut Connection) -> bool {
         let mut core = self.lock();
-        let up = core.replica(replica).up.as_mut();
+        let state = core.replica(replica);
+        let up = state.up.as_mut();
         // A former one may still be there, and what it took would be lost with it.
         let Some((_, out)) = up.filter(|(used, _)| *used == connection) else {
             return false;
         };
         out.write(quic);
-        out.bytes() <= QUEUE_BYTES_MAX && !core.blocked.is_empty()
+        let has_room = out.bytes() <= QUEUE_BYTES_MAX;
+        state.watch(quic, || self.now());
+        has_room && !core.blocked.is_empty()
     }
 
     /// This connection to a replica can be used, and `out` leads to it.
@@ -328,15 +334,18 @@ impl Core {
     /// A message for a client that has left is ignored.
     fn tell(&mut self, now: Time, from: ReplicaId, at: Option<usize>, message: ServerMessage) {
         if let Some(at) = at {
-            self.step(at, |session| session.on_message(now, from, message));
+            self.step(now, at, |session| session.on_message(now, from, message));
         }
     }
 
     /// Tells a session something, after which it may doubt that the leader is where it was.
-    fn step(&mut self, at: usize, step: impl FnOnce(&mut Session)) {
+    fn step(&mut self, now: Time, at: usize, step: impl FnOnce(&mut Session)) {
         let session = &mut self.member(at).session;
         step(session);
-        self.news.is_lost |= session.take_wish_for_others();
+        if session.take_wish_for_others() {
+            let leader = session.leader();
+            self.doubt_leader(now, leader);
+        }
         self.note(at);
     }
 
@@ -361,8 +370,10 @@ impl Core {
             && wake_at <= now
         {
             self.timers.pop_first();
-            self.member(at).wake_at = None;
-            self.step(at, |session| session.tick(now));
+            let member = self.members[at].as_mut().expect("it has a timer");
+            member.wake_at = None;
+            (member.session).note_arrivals(|id| self.replicas[usize::from(id.0)].heard_at);
+            self.step(now, at, |session| session.tick(now));
         }
     }
 

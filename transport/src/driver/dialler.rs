@@ -10,8 +10,8 @@ use crate::backoff::Backoff;
 /// which the timers are suitable, the first attempt is answered before the second.
 const CALLS_AT_A_TIME: u32 = 5;
 
-/// The attempts to reach one peer. Further ones are made while earlier ones are waiting for an answer, until the first
-/// succeeds or fails. QUIC itself would repeat a first packet after longer and longer pauses, while the peer may be back
+/// The attempts to reach one peer. Further ones are made while earlier ones are waiting for an answer, until one
+/// succeeds. QUIC itself would repeat a first packet after longer and longer pauses, while the peer may be back
 /// and a leader may be waiting for it.
 pub struct Dialler {
     backoff: Backoff,

@@ -322,6 +322,12 @@ impl Connection {
         established.map_or(0, |it| it.streams.unsent_bytes(id))
     }
 
+    /// How far all streams have arrived, including their gaps.
+    pub fn received_bytes(&self) -> u64 {
+        let established = self.established.as_ref();
+        established.map_or(0, |it| it.streams.received_bytes())
+    }
+
     /// The next bytes of a stream, if some have arrived.
     #[inline]
     pub fn read(&mut self, id: StreamId) -> Result<Option<Bytes>, Ended> {

@@ -78,6 +78,10 @@ impl Streams {
         }
     }
 
+    pub fn received_bytes(&self) -> u64 {
+        self.received
+    }
+
     pub fn send_tickets(&mut self, tickets: Vec<u8>) {
         let mut stream = SendStream::new(tickets.len() as u64);
         stream.push(tickets.into());

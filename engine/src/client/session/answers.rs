@@ -1,7 +1,7 @@
 //! What a session makes of each answer of a replica.
 
 use crate::client::event::{Event, SessionError};
-use crate::client::runs::{Runs, skip_items};
+use crate::client::runs::skip_items;
 use crate::ids::{CommandNumber, ReplicaId, SessionId, Time};
 use crate::wire::client::{Reason, Refused, Replies};
 
@@ -93,24 +93,6 @@ impl Session {
         self.waiting_since = self.paused_until.map_or(now, |until| until.max(now));
     }
 
-    /// When the target has been silent for too long.
-    pub(super) fn retry_at(&self) -> Option<Time> {
-        let after = |since: Time, runs: &Runs| {
-            let factor = (self.retry_factor).max(1 + u64::from(since < self.slow_until));
-            since.plus(runs.patience_ns(self.config.retry_after_ns * factor))
-        };
-        let waiting = match self.phase {
-            Phase::Opening { .. } | Phase::Closing { .. } => true,
-            Phase::Open(_) => !self.runs.is_empty(),
-            Phase::Over => false,
-        };
-        let commands = waiting.then(|| after(self.waiting_since, &self.runs));
-        let queries = self.queries.waiting_since();
-        let queries = queries.filter(|_| !self.config.reads.is_for_any_replica());
-        let queries = queries.map(|since| after(since, self.queries.runs()));
-        commands.into_iter().chain(queries).min()
-    }
-
     pub(super) fn on_closed(&mut self, session: SessionId) {
         if matches!(self.phase, Phase::Closing { session: own, .. } if own == session) {
             self.phase = Phase::Over;
@@ -157,14 +139,7 @@ impl Session {
                 self.attaching = true;
             }
             Reason::Gap => self.resend(now, refused.expected),
-            Reason::NotLeader => {
-                let (changed, factor) = (self.routing.refused(from), self.retry_factor);
-                self.redirected(now, changed);
-                if self.probing && self.routing.leader().is_some() {
-                    // It is sent back to the leader that was silent.
-                    self.retry_factor = factor;
-                }
-            }
+            Reason::NotLeader => self.on_not_leader(now, from),
             Reason::UnknownSession if matches!(self.phase, Phase::Closing { .. }) => {
                 self.on_closed(refused.session);
             }

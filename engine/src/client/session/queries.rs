@@ -65,6 +65,12 @@ impl Session {
         }
     }
 
+    /// Tells when bytes last came from each replica, for this session or another one on its connection. Call it before [`Session::tick`].
+    /// Queries that any replica may answer then stay with one whose answers are merely waiting for a narrow link.
+    pub fn note_arrivals(&mut self, heard_at: impl FnOnce(ReplicaId) -> Time) {
+        self.reader_heard_at = self.routing.reader().map(heard_at).unwrap_or_default();
+    }
+
     fn is_reader(&self, replica: ReplicaId) -> bool {
         self.config.reads.is_for_any_replica() && self.routing.reader() == Some(replica)
     }
@@ -108,9 +114,11 @@ impl Session {
     /// When queries that any replica may answer go to another one, if nothing comes back.
     pub(super) fn reader_retry_at(&self) -> Option<Time> {
         let since = self.queries.waiting_since();
-        let since = since.filter(|_| self.config.reads.is_for_any_replica());
-        let runs = self.queries.runs();
-        since.map(|since| since.plus(runs.patience_ns(self.config.retry_after_ns)))
+        let mut since = since.filter(|_| self.config.reads.is_for_any_replica())?;
+        if !self.queries.are_overtaken() {
+            since = (self.reader_heard_at).clamp(since, since.plus(self.config.resend_delay_ns));
+        }
+        Some(since.plus(self.queries.runs().patience_ns(self.config.retry_after_ns)))
     }
 
     pub(super) fn try_other_reader(&mut self, now: Time) {
@@ -173,10 +181,7 @@ impl Session {
                 self.ask_next(now);
                 self.queries.on_busy(now, unanswered.first, NOT_CURRENT_NS);
             }
-            Reason::NotLeader => {
-                let changed = self.routing.refused(from);
-                self.redirected(now, changed);
-            }
+            Reason::NotLeader => self.on_not_leader(now, from),
             // These concern sessions.
             Reason::NotCurrent
             | Reason::Gap
@@ -202,6 +207,7 @@ mod tests {
             outstanding_max: 2,
             request_bytes_max: 1_000,
             retry_after_ns: 500_000_000,
+            resend_delay_ns: 0,
             deadline_ns: 2_000_000_000,
         });
         session.on_connected(Time(0), ReplicaId(1));

@@ -46,7 +46,8 @@ impl<S: Seams> World<S> {
     pub fn add_client(&mut self, plan: ClientPlan) {
         let index = self.clients.len();
         let random = |stream| Random::new(self.plan.seed, stream + index as u64);
-        let mut client = Client::new(index, plan, self.plan.replicas, random(stream::CLIENT));
+        let (replicas, delay_ns) = (self.plan.replicas, self.plan.resend_delay_ns());
+        let mut client = Client::new(index, plan, replicas, delay_ns, random(stream::CLIENT));
         let reader = |every_ns| Reader::new(every_ns, plan.keys, random(stream::READER));
         client.reader = self.plan.query_every_ns.map(reader);
         client.replicates = self.plan.replicates;
@@ -180,8 +181,6 @@ impl<S: Seams> World<S> {
         self.schedule(at, Event::Deliver { to, life, arrival });
     }
 
-    /// A frame that comes late comes over a former connection of its client: streams keep their order. Nobody hears
-    /// what it is answered, and the connection goes soon after.
     /// Those who only came for their faults leave. Nothing else makes room for others while they are connected.
     pub(super) fn dismiss_strangers(&mut self) {
         for at in 0..self.connections.len() {
@@ -199,6 +198,8 @@ impl<S: Seams> World<S> {
         }
     }
 
+    /// A frame that comes late comes over a former connection of its client: streams keep their order. Nobody hears
+    /// what it is answered, and the connection goes soon after.
     fn send_late(&mut self, over: ClientId, at: u64, frame: Bytes) {
         let known = self.connection_mut(over);
         let (to, sender) = (known.replica, known.client);

@@ -9,6 +9,9 @@ use tokio::sync::watch;
 use super::{Core, Shared};
 use crate::address::Address;
 
+/// Each of many sessions reports its silence again and again, but one inquiry serves them all.
+const DOUBTS_APART_NS: u64 = 250_000_000;
+
 impl Shared {
     /// The connection to a replica was closed because nobody needs it.
     pub fn left(self: &Arc<Shared>, replica: ReplicaId) {
@@ -43,7 +46,7 @@ impl Shared {
             core.search.begin();
             core.seek();
             // Until now, somebody else would have told.
-            for state in core.replicas.iter().filter(|state| state.is_missed()) {
+            for state in core.replicas.iter().filter(|state| state.needs_call()) {
                 state.wanted.notify_one();
             }
         });
@@ -119,6 +122,19 @@ impl Core {
         news
     }
 
+    /// Nothing comes back. The others are asked, and a ping shows whether the leader's process has ended or was restarted.
+    pub fn doubt_leader(&mut self, now: Time, leader: Option<ReplicaId>) {
+        if now < self.doubts_from {
+            return;
+        }
+        self.doubts_from = now.plus(DOUBTS_APART_NS);
+        self.news.is_lost = true;
+        if let Some(leader) = leader {
+            self.replica(leader).needs_ping = true;
+            self.unsent.insert(leader);
+        }
+    }
+
     /// A replica says who leads.
     pub(super) fn announced(
         &mut self,
@@ -153,7 +169,7 @@ impl Core {
         let is_new = self.search.leader() != before;
         let state = self.replica(leader);
         // Many may say the same, and the first of them has led to an attempt.
-        if state.is_missed() && (is_new || !state.is_wanted) {
+        if state.needs_call() && (is_new || !state.is_wanted) {
             state.is_wanted = true;
             state.wanted.notify_one();
         }

@@ -150,6 +150,21 @@ async fn connections_that_leave_do_not_interrupt_the_one_that_searches() {
     assert!(!under_way.answered.is_closed());
 }
 
+#[tokio::test]
+async fn news_of_a_leader_does_not_interrupt_a_call_that_it_answers() {
+    let process = Process::new(1);
+    let clients = &process.clients[0].0;
+    let next = async || process.calls().await.pop().expect("it calls");
+    let _ = next().await.answered.send(Err(HandshakeError::Absent));
+    process.calls().await;
+    clients.hear(ballot(2), REPLICA);
+    let answer = HandshakeError::Connection(quinn::ConnectionError::VersionMismatch);
+    let _ = next().await.answered.send(Err(answer));
+    let handshake = next().await;
+    clients.hear(ballot(3), REPLICA);
+    assert!(process.calls().await.is_empty() && !handshake.answered.is_closed());
+}
+
 /// Until then, the queries of its clients go to the leader.
 #[tokio::test]
 async fn a_spare_connection_that_outlasts_a_report_is_replaced() {

@@ -61,3 +61,15 @@ fn a_client_of_a_crowd_soon_gives_up_a_replica_that_does_not_answer() {
     pass_without_replica(&mut world, CLIENT_IDLE_TIMEOUT);
     assert_eq!(world.clients.connected(), 0);
 }
+
+/// Nothing is resent to a silent leader, so only a ping can show that it is gone.
+#[test]
+fn a_client_of_a_crowd_soon_gives_up_a_leader_that_has_taken_its_request_and_died() {
+    let mut world = crowd();
+    for at in 0..CLIENTS {
+        let clients = world.clients.clients(at);
+        clients.change(|core| core.doubt_leader(clients.now(), Some(REPLICA)));
+    }
+    pass_without_replica(&mut world, 2 * CLIENT_IDLE_TIMEOUT);
+    assert_eq!(world.clients.connected(), 0);
+}

@@ -67,6 +67,7 @@ fn queries_that_a_minority_keeps_refusing_have_the_others_called() {
         outstanding_max: 1,
         request_bytes_max: 1_000,
         retry_after_ns: 0,
+        resend_delay_ns: 0,
         deadline_ns: u64::MAX / 2,
     });
     let first = reader

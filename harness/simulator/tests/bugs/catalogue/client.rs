@@ -8,6 +8,8 @@ const ANSWERS: &str = "engine/src/client/session/answers.rs";
 const RUNS: &str = "engine/src/client/runs.rs";
 const SESSION: &str = "engine/src/client/session.rs";
 
+const SILENCE: &str = "engine/src/client/session/silence.rs";
+
 pub const BUGS: &[Bug] = &[
     Bug::blind(
         "the client acknowledges what it has not seen",
@@ -57,9 +59,48 @@ pub const BUGS: &[Bug] = &[
         "the retry timer finds another replica and forgets the commands",
         LIVENESS,
         &[edit(
-            SESSION,
+            SILENCE,
             "self.counters.redirects += 1; } «self.restart(now);»",
             "self.waiting_since = now;",
+        )],
+    ),
+    Bug::tested(
+        "a leader's resignation is not heard",
+        "its clients wait for what it has forgotten",
+        (
+            "synod-engine",
+            "a_leader_that_resigns_and_carries_on_gets_everything_again",
+        ),
+        &[edit(
+            "engine/src/client/routing.rs",
+            "«*leader == from»",
+            "false",
+        )],
+    ),
+    Bug::tested(
+        "a silent leader gets no ping",
+        "its death goes unnoticed",
+        (
+            "synod-transport",
+            "a_client_of_a_crowd_soon_gives_up_a_leader_that_has_taken_its_request_and_died",
+        ),
+        &[edit(
+            "transport/src/client/replica.rs",
+            "«quic.ping();»",
+            "",
+        )],
+    ),
+    Bug::tested(
+        "news of a leader ends the handshake with it",
+        "a far client loses three round trips",
+        (
+            "synod-transport",
+            "news_of_a_leader_does_not_interrupt_a_call_that_it_answers",
+        ),
+        &[edit(
+            "transport/src/client/replica.rs",
+            "«!self.is_answering»",
+            "true",
         )],
     ),
     Bug::blind(

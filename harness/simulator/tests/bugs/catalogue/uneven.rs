@@ -148,7 +148,7 @@ pub const BUGS: &[Bug] = &[
         "copies of slow replies pile up",
         ("synod-engine", "copies_of_slow_replies_do_not_pile_up"),
         &[edit(
-            "engine/src/client/session/answers.rs",
+            "engine/src/client/session/silence.rs",
             "self.retry_factor = «factor»;",
             "1",
         )],

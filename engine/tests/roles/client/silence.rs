@@ -1,0 +1,115 @@
+//! A client whose connections lose nothing, and whose leader is slow.
+
+use super::*;
+
+/// It has sent a command and a query to replica 1, which leads. Replica 2 is connected too.
+fn waiting() -> Session {
+    let mut client = opened(SessionConfig {
+        resend_delay_ns: 1_800 * MS,
+        ..config(ReadMode::Quorum)
+    });
+    client.on_connected(Time(0), ReplicaId(2));
+    client.submit(Time(0), ONE, 1).unwrap();
+    client.query(Time(0), ONE, 1).unwrap();
+    assert_eq!(sent(&mut client, Time(0)), [1, 1]);
+    client
+}
+
+/// The times in ms at which it asks for other replicas, up to the one at which it sends something.
+fn until_resent(client: &mut Session) -> Vec<u64> {
+    let mut times = Vec::new();
+    loop {
+        let now = client.deadline().unwrap();
+        client.tick(now);
+        assert!(client.take_wish_for_others());
+        times.push(now.0 / MS);
+        if !sent(client, now).is_empty() {
+            return times;
+        }
+    }
+}
+
+fn nobody_leads() -> ServerMessage {
+    let (ballot, leader) = (ballot(1, 1), None);
+    ServerMessage::Leader { ballot, leader }
+}
+
+#[test]
+fn silence_has_the_others_asked_long_before_anything_is_resent() {
+    assert_eq!(
+        until_resent(&mut waiting()),
+        [500, 1_000, 1_500, 2_000, 2_300]
+    );
+}
+
+#[test]
+fn a_new_leader_gets_everything_at_once() {
+    let (mut client, now) = (waiting(), Time(500 * MS));
+    client.tick(now);
+    client.on_message(now, ReplicaId(2), leads(2, 2));
+    assert_eq!(sent(&mut client, now), [2, 2, 2]);
+}
+
+#[test]
+fn a_leader_is_not_waited_for_if_something_may_be_lost() {
+    let not_attached = ServerMessage::Refused(Refused {
+        session: SessionId(9),
+        expected: CommandNumber(1),
+        reason: Reason::NotAttached,
+    });
+    for message in [
+        None,
+        Some(nobody_leads()),
+        Some(not_attached),
+        Some(answer(2)),
+    ] {
+        let mut client = waiting();
+        client.query(Time(0), ONE, 1).unwrap();
+        match message.clone() {
+            Some(message) => client.on_message(Time(0), ReplicaId(1), message),
+            None => client.on_disconnected(ReplicaId(1)),
+        }
+        sent(&mut client, Time(0));
+        assert_eq!(until_resent(&mut client), [500], "{message:?}");
+    }
+}
+
+/// It does so when a handover fails. A follower that misses it for a moment says the same, and that means nothing.
+#[test]
+fn a_leader_that_resigns_and_carries_on_gets_everything_again() {
+    for (from, expected) in [(1, &[1, 1, 1][..]), (2, &[])] {
+        let mut client = waiting();
+        client.on_message(Time(0), ReplicaId(from), nobody_leads());
+        client.on_message(Time(0), ReplicaId(from), leads(1, 1));
+        assert_eq!(sent(&mut client, Time(0)), expected);
+    }
+}
+
+#[test]
+fn queries_that_are_sent_back_to_a_silent_leader_wait_longer() {
+    let (mut client, now) = (waiting(), Time(2_300 * MS));
+    until_resent(&mut client);
+    let refusal = ServerMessage::Unanswered(Unanswered {
+        token: TOKEN,
+        first: CommandNumber(1),
+        reason: Reason::NotLeader,
+    });
+    client.on_message(now, ReplicaId(2), refusal);
+    assert_eq!(client.deadline(), Some(now.plus(1_000 * MS)));
+}
+
+#[test]
+fn queries_stay_with_a_replica_while_bytes_come_from_it_but_not_for_ever() {
+    for (sender, until_ms, expected_ms) in [(1, 9_000, 500), (2, 700, 1_200), (2, 9_000, 2_300)] {
+        let mut client = reading_with(SessionConfig {
+            resend_delay_ns: 1_800 * MS,
+            ..config(ReadMode::Stale)
+        });
+        let left_at = (0..9_000).step_by(100).find(|ms| {
+            client.note_arrivals(|id| Time(u64::from(id.0 == sender) * until_ms.min(*ms) * MS));
+            client.tick(Time(ms * MS));
+            sent(&mut client, Time(ms * MS)) == [1]
+        });
+        assert_eq!(left_at, Some(expected_ms));
+    }
+}
