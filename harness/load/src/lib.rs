@@ -129,7 +129,7 @@ async fn load(file: LoadFile, mut coordinator: Option<Coordinator>) -> anyhow::R
         None => 0..file.clients,
     };
     let is_first = indices.start == 0;
-    let clients = connect::all(&file, indices).await?;
+    // A connection that is made after those of a crowd gets a small window.
     let filled = match file.mix {
         Some(_) if is_first && !file.filled => Some(preload::write_all_keys(&file).await?),
         Some(_) | None => None,
@@ -137,6 +137,7 @@ async fn load(file: LoadFile, mut coordinator: Option<Coordinator>) -> anyhow::R
     if file.check_history && file.standing && is_first {
         preload::forget_history(&file).await?;
     }
+    let clients = connect::all(&file, indices).await?;
     tell(&Event::Connected)?;
     let origin = match &mut coordinator {
         Some(coordinator) => coordinator.start().await?,

@@ -5,7 +5,7 @@ use synod_engine::machine::kv::KvCommand;
 use synod_engine::wire::client::LENGTH_BYTES;
 use synod_records::load_file::{Load, LoadFile};
 use synod_records::verdict::ClientAccount;
-use synod_transport::client::{Arrived, OUTSTANDING_BYTES_MAX};
+use synod_transport::client::Arrived;
 use synod_verify::answers::Adder;
 
 use crate::client_loop::ClientEnd;
@@ -17,6 +17,8 @@ use crate::workload::{FILLING_TAG as TAG, Workload};
 
 /// Writes under way at a time: enough to be done within a second or two.
 const OUTSTANDING: u32 = 4_096;
+/// The window of a connection. More would only wait, and miss its deadline on a slow path.
+const OUTSTANDING_BYTES_MAX: usize = 4 << 20;
 
 /// Writes each key once, by a client of its own, whose commands are checked like those of all others.
 pub async fn write_all_keys(file: &LoadFile) -> anyhow::Result<ClientEnd> {
@@ -62,7 +64,7 @@ pub async fn write_all_keys(file: &LoadFile) -> anyhow::Result<ClientEnd> {
     })
 }
 
-/// Fewer long values fit within a client's limit.
+/// Fewer long values fit into the window.
 fn outstanding(payload_bytes: u32) -> u32 {
     let fitting = OUTSTANDING_BYTES_MAX / (LENGTH_BYTES + payload_bytes as usize);
     OUTSTANDING.min(fitting as u32)
@@ -103,10 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_more_is_written_at_a_time_than_a_client_takes() {
-        assert_eq!(
-            [128, 16 << 10, 1 << 20].map(outstanding),
-            [4_096, 4_095, 63]
-        );
+    fn no_more_is_written_at_a_time_than_a_connection_takes() {
+        assert_eq!([128, 16 << 10, 1 << 20].map(outstanding), [4_096, 255, 3]);
     }
 }
