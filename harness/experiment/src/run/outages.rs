@@ -13,6 +13,8 @@ const BROKEN_MAX: f64 = 0.5;
 const RETURN_MS_MAX: u64 = 10_000;
 /// Shorter stretches than this many intervals say little.
 const STRETCH: usize = 5;
+/// Where replies come in bursts, as to a closed loop on a long path, a stretch has so many of them.
+const STRETCH_BURSTS: usize = 4;
 
 /// For a load that kept no stalls: whole intervals without an acknowledgement, which are shorter than the stalls were.
 pub fn empty_intervals(acknowledged: &[u64]) -> Vec<(u64, u64)> {
@@ -84,6 +86,7 @@ struct Service<'a> {
 
 /// Of a stretch of intervals before the first fault.
 struct Usual {
+    intervals: usize,
     acknowledged: f64,
     /// The highest that still counts as usual.
     p99_us: f64,
@@ -110,12 +113,22 @@ impl Service<'_> {
             .iter()
             .map(|count| *count as f64)
             .collect();
+        let (intervals, each) = match median(&acknowledged)? {
+            0.0 => {
+                let bursts = acknowledged.split(|count| *count == 0.0);
+                let bursts = bursts.filter(|burst| !burst.is_empty()).count();
+                let intervals = (STRETCH_BURSTS * count).checked_div(bursts)?;
+                (intervals, acknowledged.iter().sum::<f64>() / count as f64)
+            }
+            each => (STRETCH, each),
+        };
         let p99_us = &self.p99_us[..count];
-        // A p99 of 100 ms jumps by itself: what half a second had before any fault is usual.
-        let seen = p99_us.windows(STRETCH).filter_map(median);
+        // A p99 of 100 ms jumps by itself: what a stretch had before any fault is usual.
+        let seen = p99_us.windows(intervals).map(median_p99);
         Some(Usual {
-            acknowledged: median(&acknowledged)? * STRETCH as f64,
-            p99_us: seen.fold(median(p99_us)? / BACK_MIN, f64::max),
+            intervals,
+            acknowledged: each * intervals as f64,
+            p99_us: seen.fold(median_p99(p99_us) / BACK_MIN, f64::max),
         })
     }
 
@@ -123,22 +136,26 @@ impl Service<'_> {
     fn back_from(&self, from_ms: u64, until_ms: u64, usual: &Usual) -> Option<u64> {
         let first = from_ms.div_ceil(INTERVAL_MS) as usize;
         let last = ((until_ms / INTERVAL_MS) as usize).min(self.acknowledged.len());
-        let rates = self.acknowledged.get(first..last)?.windows(STRETCH);
+        let rates = self.acknowledged.get(first..last)?.windows(usual.intervals);
         let shares: Vec<f64> = rates
             .map(|stretch| stretch.iter().sum::<u64>() as f64 / usual.acknowledged)
             .collect();
         let broken = shares.iter().rposition(|share| *share < BROKEN_MAX);
-        let p99s = self.p99_us[first..last].windows(STRETCH);
+        let p99s = self.p99_us[first..last].windows(usual.intervals);
         let back = shares
             .iter()
             .zip(p99s)
             .enumerate()
             .skip(broken.map_or(0, |broken| broken + 1))
-            .find(|(_, (share, p99s))| {
-                **share >= BACK_MIN && median(p99s).is_some_and(|p99| p99 <= usual.p99_us)
-            });
+            .find(|(_, (share, p99s))| **share >= BACK_MIN && median_p99(p99s) <= usual.p99_us);
         back.map(|(index, _)| (first + index) as u64 * INTERVAL_MS)
     }
+}
+
+/// Of the intervals that have one.
+fn median_p99(p99_us: &[f64]) -> f64 {
+    let known: Vec<f64> = p99_us.iter().copied().filter(|p99| *p99 > 0.0).collect();
+    median(&known).unwrap_or(0.0)
 }
 
 /// `None` of nothing.
@@ -246,6 +263,18 @@ mod tests {
         attribute(&mut faults, &stalls, &timeline(&acknowledged, 40..50));
         // The median of half a second is as before when three of its five intervals are.
         assert_eq!(faults[0].recovered_after_ms, Some(3_800));
+    }
+
+    /// Before the fault, 600 replies come together every 600 ms.
+    #[test]
+    fn replies_that_come_in_bursts_are_judged_by_their_rate() {
+        let burst = |count| [count, 0, 0, 0, 0, 0];
+        for (after, expected) in [(burst(600), Some(0)), ([100; 6], Some(0)), (burst(1), None)] {
+            let acknowledged = [burst(600).repeat(5), after.repeat(10)].concat();
+            let mut faults = [fault(3_000)];
+            attribute(&mut faults, &[], &timeline(&acknowledged, 0..0));
+            assert_eq!(faults[0].recovered_after_ms, expected, "{after:?}");
+        }
     }
 
     #[test]
