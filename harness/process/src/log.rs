@@ -74,7 +74,8 @@ pub fn start_as(format: Format) {
             note!("{trace}");
         }
         // Whoever has started this process quotes the last line.
-        note!("thread '{name}' {}", info.to_string().replace('\n', " "));
+        let what = info.to_string().replace('\n', " ");
+        complaint(&format!("thread '{name}' {what}"));
         flush();
     }));
 }
@@ -157,5 +158,41 @@ impl Write for Stderr {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_line_of_a_panic_says_what_and_where_even_in_a_quiet_log() {
+        const ROLE: &str = "SYNOD_TEST_PANICS";
+        if let Some(format) = std::env::var_os(ROLE) {
+            start_as(if format == "json" {
+                Format::Json
+            } else {
+                Format::Text
+            });
+            panic!("one\ntwo");
+        }
+        for format in ["text", "json"] {
+            let log = tempfile::NamedTempFile::new().unwrap();
+            std::process::Command::new(std::env::current_exe().unwrap())
+                .arg("the_last_line_of_a_panic")
+                .envs([
+                    (ROLE, format),
+                    ("RUST_BACKTRACE", "1"),
+                    ("SYNOD_LOG", "warn"),
+                ])
+                .stderr(log.reopen().unwrap())
+                .output()
+                .unwrap();
+            let line = last_line(log.path());
+            assert!(
+                line.contains("log.rs:") && line.contains("one two"),
+                "{line}"
+            );
+        }
     }
 }
