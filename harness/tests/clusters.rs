@@ -210,6 +210,24 @@ fn packets_wait_for_links_that_become_narrow() {
     assert!(waited.as_u64() > Some(0), "{waited}");
 }
 
+/// Each command waits for more than a second, most of it in the client's own queue.
+#[test]
+fn clients_behind_a_narrow_link_send_each_command_once_to_the_leader_that_was_asked_for() {
+    let folder = directory();
+    let file = folder.path().join("network.toml");
+    // Replica 3 is too far away to be elected.
+    let text =
+        "clients = { mbit_per_s = 10 }\n[links]\n1-3 = { delay_ms = 9 }\n2-3 = { delay_ms = 9 }";
+    std::fs::write(&file, text).expect("written");
+    let flags = "--seconds 2 --warmup 0 --payload 32000 --outstanding 40 --clients 40 --connections 1 --leader 3 --network";
+    let flags: Vec<&str> = flags.split(' ').chain(file.to_str()).collect();
+    // A busy machine may cause an election.
+    if let Some(result) = clean_on_network(&flags).filter(|result| result["elections"] == 0) {
+        assert_eq!(result["client_counters"]["resent"], 0);
+        assert_eq!(result["replica_gauges"]["3"]["leading"], 1);
+    }
+}
+
 #[test]
 fn several_faults_are_done_in_order_and_each_is_told() {
     let result = clean_on_network(&[

@@ -73,6 +73,7 @@ fn matrix(arguments: &CompareArguments) -> Matrix {
         keys: arguments.mix.keys,
         network: arguments.network.clone(),
         loss_percent: arguments.loss,
+        leader: arguments.leader,
         faults: arguments.fault.clone(),
         kill_leader_after_s: arguments.kill_leader_after,
         written_in: WrittenIn::Flags,

@@ -48,6 +48,8 @@ pub struct Experiment {
     /// A folder with the programs of other systems; without one they are built.
     pub programs: Option<PathBuf>,
     pub replicas: u8,
+    /// Who leads when the load begins. `None`: whoever wins the first election.
+    pub leader: Option<u8>,
     pub state_machine: MachineChoice,
     pub durability: Acknowledgement,
     pub backend: BackendChoice,
@@ -185,6 +187,7 @@ impl Default for Experiment {
             transport: None,
             programs: None,
             replicas: 3,
+            leader: None,
             load_processes: 1,
             state_machine: MachineChoice::Log,
             durability: Acknowledgement::Sync,

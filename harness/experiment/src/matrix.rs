@@ -72,6 +72,9 @@ pub struct Matrix {
     pub network: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss_percent: Option<f64>,
+    /// As `synod run --leader`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader: Option<u8>,
     /// What is done to the cluster in each run, in the words of `synod run --fault`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
@@ -107,6 +110,7 @@ impl Default for Matrix {
             keys: None,
             network: None,
             loss_percent: None,
+            leader: None,
             faults: Vec::new(),
             kill_leader_after_s: None,
             written_in: WrittenIn::File,
@@ -181,6 +185,7 @@ impl Matrix {
             durability: self.durability,
             network: self.network.clone(),
             loss_percent: self.loss_percent,
+            leader: self.leader,
             faults,
             seed: u64::from(repeat) + 1,
             written_in: self.written_in,

@@ -94,7 +94,7 @@ async fn measure(
     progress: &Arc<Progress>,
 ) -> anyhow::Result<Measured> {
     cluster.wait_for_segments(progress).await?;
-    let leader = cluster.wait_for_leader().await?;
+    let leader = cluster.wait_for_planned_leader(progress).await?;
     let load = cluster.plan.load.label();
     progress.step(&format!("replica {} leads; {load}", leader.0));
     let backend = cluster.backend.clone();

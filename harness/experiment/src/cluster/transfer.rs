@@ -6,8 +6,9 @@ use anyhow::Context;
 use synod_engine::ids::ReplicaId;
 use synod_engine::metrics::TAKE_OVERS;
 use synod_engine::wire::client::Transfer;
+use synod_process::progress::Progress;
 use synod_transport::Client;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Cluster;
 use super::observer::Observer;
@@ -15,8 +16,40 @@ use super::observer::Observer;
 /// From the consent of a leader until its successor leads.
 const SUCCESSION_MAX: Duration = Duration::from_secs(1);
 const ASK_EVERY: Duration = Duration::from_millis(10);
+/// Until the replica that was asked for leads. A preferred leader takes over after ten seconds.
+const PLANNED_LEADER_MAX: Duration = Duration::from_secs(30);
 
 impl Cluster<'_> {
+    /// Waits until the replica of `--leader` leads, or any without that flag.
+    pub async fn wait_for_planned_leader(
+        &mut self,
+        progress: &Progress,
+    ) -> anyhow::Result<ReplicaId> {
+        let mut leader = self.wait_for_leader().await?;
+        let wanted = self.plan.leader.map_or(leader, ReplicaId);
+        if leader != wanted {
+            progress.step(&format!("waiting for replica {} to take over", wanted.0));
+        }
+        let (deadline, mut reason) = (Instant::now() + PLANNED_LEADER_MAX, String::new());
+        while leader != wanted {
+            anyhow::ensure!(
+                Instant::now() < deadline,
+                "replica {} did not become the leader within {} s{reason}: the logs of the replicas are in {}",
+                wanted.0,
+                PLANNED_LEADER_MAX.as_secs(),
+                self.layout.results.display()
+            );
+            if self.plan.transfers_to_leader()
+                && let Err(error) = self.transfer(leader, Some(wanted)).await
+            {
+                reason = format!(" ({error:#})");
+            }
+            sleep(ASK_EVERY).await;
+            leader = self.wait_for_leader().await?;
+        }
+        Ok(leader)
+    }
+
     /// Tells `leader` to hand over, and returns the replica that has taken over. Who leads afterwards is no evidence of that:
     /// the successor may have won an election. Only it knows, and counts it.
     pub async fn transfer(

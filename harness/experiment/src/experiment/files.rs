@@ -72,7 +72,7 @@ impl Plan {
             mtu_max: self.mtu_max,
             idle_spin_us: self.tuning.idle_spin_us,
             busy_poll: self.tuning.busy_poll,
-            preferred_leader: None,
+            preferred_leader: self.leader.filter(|_| !self.transfers_to_leader()),
             // Different for each replica, so that their back-offs are.
             seed: self.seed.wrapping_mul(64).wrapping_add(u64::from(id.0)),
             founders: None,

@@ -12,7 +12,7 @@ use synod_process::progress::Progress;
 use synod_records::load_file::Load;
 use synod_records::mix::Mix;
 use synod_records::surge::Surge;
-use synod_records::system::{Family, Transport};
+use synod_records::system::{Family, System, Transport};
 use synod_transport::mtu_of_paths;
 
 use super::{Experiment, Subject, Tuning};
@@ -30,6 +30,9 @@ pub struct Plan {
     pub name: String,
     pub command_line: String,
     pub replicas: u8,
+    /// Who leads when the load begins, if that is not left to the first election.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader: Option<u8>,
     /// Each process has a host of its own in it; without one, all are on the loopback interface, or on other machines.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network: Option<Network>,
@@ -99,6 +102,7 @@ impl Plan {
             name: free_name("run", &experiment.out, name)?,
             command_line: command_line::recorded(),
             replicas: experiment.system.servers(experiment.replicas),
+            leader: experiment.leader,
             network,
             payload_bytes: experiment.payload_bytes,
             state_machine: experiment.state_machine,
@@ -147,6 +151,11 @@ impl Plan {
         }
     }
 
+    /// Whether the first leader is told to hand over to the one that was asked for. Otherwise the replicas find that one in their files.
+    pub fn transfers_to_leader(&self) -> bool {
+        self.subject.system == System::Synod && self.inventory.is_none()
+    }
+
     /// Whether the replicas write to simulated disks, whose power can fail.
     pub fn loses_power(&self) -> bool {
         self.faults.iter().any(Fault::is_of_power)
@@ -167,6 +176,7 @@ impl Plan {
         all.extend(distance.map(|bytes| format!("snapshot_distance_bytes = {bytes}")));
         let skipped = self.skip_syncs.as_ref();
         all.extend(skipped.map(|skipped| format!("skip_syncs = \"{skipped}\"")));
+        all.extend(self.leader.map(|id| format!("leader = {id}")));
         all.join(", ")
     }
 

@@ -37,7 +37,28 @@ impl Experiment {
         self.check_history()?;
         self.check_mix()?;
         self.check_durability()?;
+        self.check_leader()?;
         self.check_load_processes()
+    }
+
+    fn check_leader(&self) -> anyhow::Result<()> {
+        let Some(id) = self.leader else {
+            return Ok(());
+        };
+        let why = if !(1..=self.replicas).contains(&id) {
+            format!("expected a replica from 1 to {}", self.replicas)
+        } else if self.system.is_external() {
+            format!(
+                "{} chooses its own leader; leave out one of the two",
+                self.system.name()
+            )
+        } else if self.inventory.is_some() && !self.faults.is_empty() {
+            "with an inventory, Synod would return to that replica after a fault, and other systems would not; leave out the faults".into()
+        } else {
+            return Ok(());
+        };
+        let name = self.written_in.name("--leader", "leader =");
+        Err(usage(format!("{name} {id}: {why}")))
     }
 
     fn check_load_processes(&self) -> anyhow::Result<()> {

@@ -76,6 +76,9 @@ pub struct CompareArguments {
     /// Packet loss on every link between replicas
     #[arg(long, value_name = "PERCENT", conflicts_with = "inventory", value_parser = percent(100.0))]
     pub loss: Option<f64>,
+    /// The replica that leads when the load begins. Between regions, latencies depend on that [default: whichever is elected]
+    #[arg(long, value_name = "ID")]
+    pub leader: Option<u8>,
     /// Same as --fault 'kill leader at Ss'
     #[arg(long, value_name = "S", value_parser = seconds::<u32>(0..=86_400))]
     pub kill_leader_after: Option<u32>,
@@ -142,6 +145,6 @@ Example of a matrix; whatever is left out has the default of `synod compare`:\n\
 \x20 outstanding = [1024]          # closed loops; open ones are rates = [100000]\n\
 \x20 repeat = 5\n\
 Other keys: title, seconds, warmup_s, clients, connections, greedy, state_machine, reads, consistency, keys,\n\
-\x20 load_processes, durability, network, loss_percent, faults.\n\
+\x20 load_processes, durability, network, loss_percent, leader, faults.\n\
 \n\
 After an interruption, the same command continues with the runs that are missing. Exit codes: 0 all is well, 1 a run failed, 2 wrong usage.";

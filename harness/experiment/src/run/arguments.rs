@@ -97,6 +97,9 @@ pub struct RunArguments {
     /// Packet loss on every link between replicas
     #[arg(long, value_name = "PERCENT", conflicts_with = "inventory", value_parser = percent(100.0))]
     pub loss: Option<f64>,
+    /// The replica that leads when the load begins. Between regions, latencies depend on that [default: whichever is elected]
+    #[arg(long, value_name = "ID")]
+    pub leader: Option<u8>,
     /// Same as --fault 'kill leader at Ss': SIGKILL, and a restart one second later
     #[arg(long, value_name = "S", conflicts_with = "crash_all_after", value_parser = seconds::<u32>(0..=86_400))]
     pub kill_leader_after: Option<u32>,
@@ -233,6 +236,7 @@ impl RunArguments {
             transport: self.transport,
             programs: self.programs.clone(),
             replicas: self.replicas,
+            leader: self.leader,
             state_machine: self.state_machine,
             durability: self.durability,
             backend: self.backend,
