@@ -162,7 +162,7 @@ impl<T: Target> ClientLoop<T> {
         shared.outstanding.set(shared.outstanding.get() + 1);
         self.in_flight.push(Box::pin(command.run(
             Rc::clone(&self.target),
-            self.patience.first(),
+            self.patience,
             self.deadline,
         )));
     }

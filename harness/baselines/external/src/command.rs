@@ -35,11 +35,16 @@ impl Patience {
         self.usual = Some(self.usual.map_or(took, |usual| (7 * usual + took) / 8));
     }
 
-    pub fn first(self) -> Duration {
+    fn first(self) -> Duration {
         let patience = self
             .usual
             .map_or(FIRST_PATIENCE, |usual| usual * Patience::TIMES);
         patience.clamp(RETRY_PATIENCE, FIRST_PATIENCE)
+    }
+
+    /// On a long path, a shorter attempt could not succeed.
+    fn second(self) -> Duration {
+        (2 * self.usual.unwrap_or_default()).clamp(RETRY_PATIENCE, FIRST_PATIENCE)
     }
 }
 
@@ -69,7 +74,7 @@ impl Command {
     pub async fn run<T: Target>(
         self,
         target: Rc<T>,
-        mut patience: Duration,
+        patience: Patience,
         deadline: Duration,
     ) -> Done {
         let begun = Instant::now();
@@ -83,7 +88,7 @@ impl Command {
             error: None,
         };
         let phase = (self.number % u64::from(PHASES)) as u32;
-        let mut pause = PAUSE;
+        let (mut pause, mut limit) = (PAUSE, patience.first());
         loop {
             let attempt = async {
                 match &self.value {
@@ -91,7 +96,7 @@ impl Command {
                     None => target.read(self.key).await,
                 }
             };
-            let error = match timeout(patience, attempt).await {
+            let error = match timeout(limit, attempt).await {
                 Ok(Ok(())) => return done,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => {
@@ -105,9 +110,9 @@ impl Command {
             }
             sleep(pause + pause * phase / PHASES).await;
             pause = (pause * 2).min(PAUSE_MAX);
-            patience = match done.retries {
-                0 => RETRY_PATIENCE,
-                _ => (patience * 2).min(FIRST_PATIENCE),
+            limit = match done.retries {
+                0 => patience.second(),
+                _ => (limit * 2).min(FIRST_PATIENCE),
             };
             done.retries += 1;
         }
@@ -129,6 +134,7 @@ mod tests {
         ] {
             (0..100).for_each(|_| patience.note(Duration::from_millis(took_ms)));
             assert_eq!(patience.first(), expected);
+            assert!(patience.second() > Duration::from_millis(took_ms));
         }
     }
 }
