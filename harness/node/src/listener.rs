@@ -69,7 +69,7 @@ pub(crate) fn transport_config(
 }
 
 /// What of the configuration the transport has to know as well.
-fn fitted(mut limits: Limits, config: &ReplicaConfig) -> Limits {
+pub fn fitted(mut limits: Limits, config: &ReplicaConfig) -> Limits {
     if let Some(clients_max) = config.file.limits.clients_max {
         limits.clients_max = clients_max;
     }

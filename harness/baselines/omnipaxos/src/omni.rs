@@ -286,6 +286,10 @@ impl Protocol for Omni {
         }
     }
 
+    fn take_over(&mut self) {
+        self.library.try_become_leader();
+    }
+
     fn durable(&mut self, lsn: Lsn) {
         self.durable = lsn;
         self.store.shared().durable(lsn);

@@ -14,7 +14,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::{Config, Raft, ReadPolicy, ServerState, SnapshotPolicy};
-use synod_baseline_shell::{Malformed, Output, Protocol, Setting, tail_bytes_max};
+use synod_baseline_shell::{Malformed, Output, Protocol, Setting, is_long_path, tail_bytes_max};
 use synod_engine::config::Timers;
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot, Time};
 use synod_engine::message::Value;
@@ -103,7 +103,9 @@ impl Protocol for OpenRaft {
         let id = u64::from(config.replica.0);
         let everybody: BTreeSet<u64> = (1..=u64::from(config.replicas)).collect();
         let members = Members::new_with_defaults(vec![everybody.clone()], []);
-        let founds = recovered.log.last() == Slot::ZERO && id == 1;
+        // The founder is the first leader.
+        let founder = config.preferred_leader.unwrap_or(ReplicaId(1));
+        let founds = recovered.log.last() == Slot::ZERO && config.replica == founder;
         // A number of questions that no process asks between two of its records.
         let first_id = recovered.last.0 << 32;
         let shared = Shared::new(recovered, members, first_id);
@@ -339,10 +341,9 @@ fn library_config(timers: &Timers) -> Config {
     const MS: u64 = 1_000_000;
     let election_timeout = timers.election_timeout_ns / MS;
     let heartbeat = HEARTBEAT_MS.min(election_timeout / 3);
-    // Longer timeouts are those of long paths, on which no heartbeat would be answered in the usual time.
-    let is_far = election_timeout > 3 * HEARTBEAT_MS;
     Config {
-        heartbeat_interval: if is_far {
+        // On a long path, no heartbeat would be answered in the usual time.
+        heartbeat_interval: if is_long_path(timers) {
             election_timeout / 2
         } else {
             heartbeat
@@ -372,6 +373,7 @@ mod tests {
         for (round_trip_ms, percent) in (0..1_000).flat_map(|ms| [(ms, 100), (ms, 45)]) {
             let timers = Timers {
                 election_timeout_ns: (300 + 5 * round_trip_ms) * percent * 10_000,
+                retransmit_ns: (200 + 4 * round_trip_ms) * 1_000_000,
                 ..Timers::default()
             };
             let config = library_config(&timers).validate().expect("it is valid");

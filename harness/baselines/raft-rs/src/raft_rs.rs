@@ -8,7 +8,7 @@ use bytes::Bytes;
 use clap::Args;
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, Ready, StateRole};
-use synod_baseline_shell::{Malformed, Output, Protocol, Setting, tail_bytes_max};
+use synod_baseline_shell::{Malformed, Output, Protocol, Setting, is_long_path, tail_bytes_max};
 use synod_engine::config::Timers;
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot, Time};
 use synod_engine::message::Value;
@@ -46,6 +46,9 @@ pub struct RaftRs {
     /// Questions whether this replica still leads that were answered, each with the index that has to be applied.
     reads: VecDeque<(u64, u64)>,
     confirmed: u64,
+    /// Each answer to a heartbeat repeats a probe of up to 1 MiB. If heartbeats overtook those, they would flood a narrow link. Elsewhere
+    /// they should overtake, since reads wait for them.
+    heartbeat_lane: Lane,
     tick_ns: u64,
     next_tick: Time,
     counters: Counters,
@@ -75,7 +78,7 @@ impl RaftRs {
             self.counters.elections += 1;
         }
         for message in ready.take_messages() {
-            send(message, out);
+            send(message, self.heartbeat_lane, out);
         }
         for read in ready.take_read_states() {
             if let Ok(number) = read.request_ctx.try_into() {
@@ -117,7 +120,7 @@ impl RaftRs {
         {
             self.node.on_persist_ready(pending.number);
             for message in pending.messages {
-                send(message, out);
+                send(message, self.heartbeat_lane, out);
             }
         }
     }
@@ -143,6 +146,11 @@ impl Protocol for RaftRs {
             flags: Flags {},
             now,
         } = setting;
+        anyhow::ensure!(
+            config.limits.cache_bytes_max <= MESSAGE_BYTES_MAX / 2,
+            "cache_bytes_max: raft-rs may send its whole cache as one message, so the limit is {}",
+            MESSAGE_BYTES_MAX / 2
+        );
         let raft = raft_config(
             u64::from(config.replica.0),
             recovered.commit_index,
@@ -161,6 +169,10 @@ impl Protocol for RaftRs {
             pending: VecDeque::new(),
             reads: VecDeque::new(),
             confirmed: 0,
+            heartbeat_lane: match is_long_path(&config.timers) {
+                true => Lane::Data,
+                false => Lane::Control,
+            },
             tick_ns,
             next_tick: now.plus(tick_ns),
             counters: Counters::default(),
@@ -191,6 +203,11 @@ impl Protocol for RaftRs {
         if self.node.step(message).is_err() {
             self.counters.proposals_dropped += 1;
         }
+    }
+
+    fn take_over(&mut self) {
+        // A follower passes this on to its leader.
+        self.node.transfer_leader(self.node.raft.id);
     }
 
     const ANSWERS_QUERIES: bool = true;
@@ -309,12 +326,12 @@ fn raft_config(id: u64, applied: Slot, timers: &Timers) -> Config {
     }
 }
 
-fn send(message: Message, out: &mut Output) {
+fn send(message: Message, heartbeat_lane: Lane, out: &mut Output) {
     let to = ReplicaId(message.to as u8);
     // Entries and what must stay in order with them; the rest is small and urgent.
     let lane = match message.get_msg_type() {
-        // Each answer to a heartbeat repeats a probe of up to 1 MiB. If heartbeats overtook those, they would flood a narrow link.
-        MessageType::MsgAppend | MessageType::MsgHeartbeat => Lane::Data,
+        MessageType::MsgAppend => Lane::Data,
+        MessageType::MsgHeartbeat => heartbeat_lane,
         _ => Lane::Control,
     };
     let (head, body) = codec::encode(message);

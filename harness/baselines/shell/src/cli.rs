@@ -20,14 +20,10 @@ use synod_storage::Replayed;
 use synod_transport::{Inbox, Limits, Role};
 
 use crate::network::PeerNetwork;
-use crate::protocol::{Protocol, Setting};
+use crate::protocol::{Protocol, Setting, is_long_path};
 use crate::recovery::Recovery;
 use crate::replica::Replica;
 use crate::tcp::{TcpConfig, TcpMesh};
-
-/// Timers from here on were made for a long or narrow path, on which values hold up a connection. With shorter ones, heartbeats are
-/// better off among the values: on a quiet connection, TCP needs 200 ms to repeat a lost one.
-const LONG_PATH_RETRANSMIT_NS: u64 = 400_000_000;
 
 #[derive(Parser)]
 #[command(
@@ -247,13 +243,14 @@ fn listen(
         replica: config.engine.replica,
         listen: config.file.listen,
         peers,
-        limits: Limits {
-            clients_max: config.file.limits.clients_max.unwrap_or(limits.clients_max),
-            ..limits
-        },
+        limits: listener::fitted(limits, config),
         security,
-        separates_control: config.engine.timers.retransmit_ns >= LONG_PATH_RETRANSMIT_NS,
+        // On a short path, heartbeats are better off among the values: on a quiet connection, TCP needs 200 ms to repeat a lost one.
+        separates_control: is_long_path(&config.engine.timers),
     };
     let peers = TcpMesh::start(config, &inbox.shared())?;
     Ok((PeerNetwork::Tcp { clients, peers }, inbox))
 }
+
+#[cfg(test)]
+mod tests;

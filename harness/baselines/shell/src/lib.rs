@@ -26,7 +26,7 @@ mod tcp;
 pub use cli::{main, main_of_synod};
 pub use log::{Log, tail_bytes_max};
 pub use output::Output;
-pub use protocol::{Malformed, Protocol, Setting};
+pub use protocol::{Malformed, Protocol, Setting, is_long_path};
 pub use recovery::Recovered;
 
 /// The product's: under load an allocator is worth several percent.

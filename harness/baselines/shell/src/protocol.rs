@@ -4,7 +4,7 @@ use std::future::{Future, pending};
 
 use bytes::Bytes;
 use clap::Args;
-use synod_engine::config::Config;
+use synod_engine::config::{Config, Timers};
 use synod_engine::ids::{Lsn, ReplicaId, Slot, Time};
 use synod_engine::message::Value;
 use synod_engine::metrics::Report;
@@ -52,6 +52,9 @@ pub trait Protocol: Sized {
 
     /// Puts values at the end of the log, in this order. Only while [`Protocol::serves`].
     fn propose(&mut self, values: Vec<Value>);
+
+    /// Asks the library to make this replica the leader in place of another one. A new cluster does that for `preferred_leader`.
+    fn take_over(&mut self) {}
 
     /// Whether the library has linearizable reads that need no entry in the log.
     const ANSWERS_QUERIES: bool = false;
@@ -102,4 +105,9 @@ pub trait Protocol: Sized {
 
     /// Reports the metrics of the library. `ELECTIONS` is expected.
     fn report_metrics(&self, report: &mut Report<'_>);
+}
+
+/// Whether these timers were made for a round trip or a queue of 50 ms or more. Unlike the others, this one does not depend on the faults of a run.
+pub fn is_long_path(timers: &Timers) -> bool {
+    timers.retransmit_ns >= 400_000_000
 }

@@ -32,6 +32,8 @@ use crate::reads::Reads;
 
 /// How long a client should wait that cannot open a session now, in microseconds: as Synod says.
 const OPEN_RETRY_US: u32 = 100_000;
+/// The time from a refusal by the library until the clients are asked for their requests again.
+const REFUSAL_PAUSE_NS: u64 = 100_000_000;
 
 pub struct Replica<P, M> {
     id: ReplicaId,
@@ -52,6 +54,11 @@ pub struct Replica<P, M> {
     /// Whether this replica served clients when the last turn ended.
     serving: bool,
     announced: Leadership,
+    /// When to tell the clients that what they have sent was forgotten.
+    refusal_due_at: Option<Time>,
+    /// When this replica next tries to take over, if it is to be the first leader of a new cluster and has not been.
+    take_over_at: Option<Time>,
+    take_over_every_ns: u64,
     /// Reads that the WAL has not taken yet.
     to_read: VecDeque<(Slot, Slot)>,
     status: StatusQueue,
@@ -77,6 +84,8 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
         network: PeerNetwork,
     ) -> Replica<P, M> {
         let limits = config.limits;
+        let is_first_leader =
+            config.preferred_leader == Some(config.replica) && state.applied() == Slot::ZERO;
         Replica {
             id: config.replica,
             machine: config.machine,
@@ -94,6 +103,9 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
             durable: last,
             serving: false,
             announced: Leadership::UNKNOWN,
+            refusal_due_at: None,
+            take_over_at: is_first_leader.then_some(Time(0)),
+            take_over_every_ns: 2 * config.timers.election_timeout_ns,
             to_read: VecDeque::new(),
             status: StatusQueue::default(),
             counters: Counters::default(),
@@ -331,6 +343,36 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
             .announce(ServerMessage::Leader { ballot, leader }.encode());
     }
 
+    fn take_over_if_due(&mut self, now: Time) {
+        if self.serving {
+            self.take_over_at = None;
+        }
+        if self
+            .announced
+            .leader
+            .is_some_and(|leader| leader != self.id)
+            && self.take_over_at.is_some_and(|at| at <= now)
+        {
+            self.take_over_at = Some(now.plus(self.take_over_every_ns));
+            self.protocol.take_over();
+        }
+    }
+
+    /// Clients resend only on evidence. So a leader whose library has refused a proposal resigns and returns in one announcement.
+    fn handle_refusal(&mut self, now: Time) {
+        if self.protocol.take_refusal() {
+            self.forget_admitted();
+            self.refusal_due_at
+                .get_or_insert(now.plus(REFUSAL_PAUSE_NS));
+        }
+        if self.refusal_due_at.take_if(|at| *at <= now).is_some() && self.serving {
+            let Leadership { ballot, leader } = self.announced;
+            let frames =
+                [None, leader].map(|leader| ServerMessage::Leader { ballot, leader }.encode());
+            self.network.announce(frames.concat().into());
+        }
+    }
+
     /// What is not chosen yet may never be: the clients' repeats are new again.
     fn forget_admitted(&mut self) {
         self.batcher.clear();
@@ -366,15 +408,14 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
         }
         // Leadership may have been lost by what just arrived: what was taken in then goes to nobody.
         self.follow_leadership();
-        if self.protocol.take_refusal() {
-            self.forget_admitted();
-        }
+        self.handle_refusal(now);
         if self.protocol.serves() {
             self.propose();
             if let Some(number) = self.reads.next_question() {
                 self.protocol.confirm(number);
             }
         }
+        self.take_over_if_due(now);
         self.protocol.flush(now, &mut self.out);
         for (to, lane, frame) in self.out.frames.drain(..) {
             self.network.send(to, lane, frame);

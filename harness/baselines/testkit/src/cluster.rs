@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -11,12 +11,16 @@ use synod_engine::ids::{ClusterId, ReplicaId};
 use synod_engine::wire::client::{ReadMode, ReplicaStatus};
 use synod_load::security::Security;
 use synod_load::stream_client::{StreamClient, StreamClientConfig};
+use synod_process::log::last_line;
+use synod_process::ports::{self, Claim};
 use synod_transport::client::Arrived;
 use synod_transport::{AuthorityKey, Client, ClientConfig, Identity, Role, make_certificates};
 use tokio::task::LocalSet;
 
 const CLUSTER: ClusterId = ClusterId(0x5e7);
 const REPLICAS: u8 = 3;
+/// Neither the lowest nor the highest id, which libraries favour.
+const FIRST_LEADER: u8 = 2;
 /// Far beyond what anything here takes, also on a loaded machine.
 const HANG_GUARD: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
@@ -34,6 +38,7 @@ pub struct Cluster {
     directory: tempfile::TempDir,
     addresses: Vec<(ReplicaId, SocketAddr)>,
     replicas: BTreeMap<ReplicaId, Process>,
+    _claims: Vec<Claim>,
 }
 
 struct Process {
@@ -45,19 +50,11 @@ struct Process {
 impl Cluster {
     pub fn start(binary: &Path, flags: &[&str], scratch: &Path) -> Cluster {
         let directory = tempfile::tempdir_in(scratch).expect("the scratch directory takes files");
-        // All are bound at once, so that none is given twice.
-        let sockets: Vec<UdpSocket> = (0..REPLICAS)
-            .map(|_| UdpSocket::bind("127.0.0.1:0").expect("a free port"))
-            .collect();
-        let addresses: Vec<_> = (1..=REPLICAS)
-            .map(ReplicaId)
-            .zip(
-                sockets
-                    .iter()
-                    .map(|socket| socket.local_addr().expect("bound")),
-            )
-            .collect();
-        drop(sockets);
+        let claims = ports::claim(REPLICAS.into()).expect("free ports");
+        let sockets = claims
+            .iter()
+            .map(|claim| SocketAddr::from(([127, 0, 0, 1], claim.port)));
+        let addresses: Vec<_> = (1..=REPLICAS).map(ReplicaId).zip(sockets).collect();
         let ids: Vec<ReplicaId> = addresses.iter().map(|(id, _)| *id).collect();
         let certificates = directory.path().join("certificates");
         make_certificates(&certificates, CLUSTER, &ids, AuthorityKey::Discarded)
@@ -68,6 +65,7 @@ impl Cluster {
             directory,
             addresses,
             replicas: BTreeMap::new(),
+            _claims: claims,
         };
         for id in ids {
             std::fs::write(cluster.config(id), cluster.file(id)).expect("a configuration");
@@ -94,6 +92,16 @@ impl Cluster {
             seed: 7,
         };
         Client::connect(config).await.expect("a session")
+    }
+
+    /// Waits until the replica leads that the files name.
+    pub async fn first_leader(&self, client: &Client) -> ReplicaId {
+        let (started, id) = (Instant::now(), ReplicaId(FIRST_LEADER));
+        while !client.status(id).await.is_ok_and(|status| status.leading) {
+            assert!(started.elapsed() < HANG_GUARD, "{id} never takes over");
+            tokio::time::sleep(POLL).await;
+        }
+        id
     }
 
     /// What protects TCP, if the replicas use it.
@@ -187,10 +195,11 @@ impl Cluster {
     }
 
     fn launch(&mut self, id: ReplicaId, init: bool) {
+        let path = self.directory.path().join(format!("replica-{}.log", id.0));
         let log = std::fs::File::options()
             .create(true)
             .append(true)
-            .open(self.directory.path().join(format!("replica-{}.log", id.0)))
+            .open(&path)
             .expect("a log");
         let mut child = Command::new(&self.binary)
             .arg("--config")
@@ -206,7 +215,7 @@ impl Cluster {
         let mut stdout = BufReader::new(child.stdout.take().expect("piped"));
         let mut line = String::new();
         stdout.read_line(&mut line).expect("a line");
-        assert!(line.starts_with("ready "), "replica {} said `{line}`", id.0);
+        assert!(line.starts_with("ready "), "{id}: {}", last_line(&path));
         let process = Process {
             child,
             _stdout: stdout,
@@ -228,7 +237,7 @@ impl Cluster {
             .collect();
         format!(
             "cluster = \"{CLUSTER}\"\nreplica = {n}\nlisten = \"{listen}\"\ndata = \"replica-{n}\"\nseed = {n}\n\
-             [peers]\n{peers}\
+             preferred_leader = {FIRST_LEADER}\n[peers]\n{peers}\
              [certificates]\nca = \"certificates/ca.pem\"\ncert = \"certificates/replica-{n}.pem\"\n\
              key = \"certificates/replica-{n}.key\"\n"
         )

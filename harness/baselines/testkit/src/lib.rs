@@ -42,7 +42,7 @@ pub fn leader_is_killed_and_returns(binary: &Path, flags: &[&str], scratch: &Pat
             }
         };
         load().await;
-        let leader = client.leader().expect("somebody led");
+        let leader = cluster.first_leader(&client).await;
         cluster.kill(leader);
         load().await;
         cluster.restart(leader);
