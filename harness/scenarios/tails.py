@@ -71,18 +71,20 @@ def steady_lingering(runs):
 
 
 def beginning(runs):
-    """Spikes of the first ten seconds, also with fewer syncs, and without a cluster."""
+    """Spikes of the first ten seconds, also with fewer syncs, with only the log files that a new replica has, and without a cluster."""
     rate, times = peak(runs) // 2, {"seconds": 10, "warmup": 0}
-    usual, lingered, alone = [], [], []
+    usual, lingered, unprepared, alone = [], [], [], []
     for _ in range(runs.arguments.repeat):
         usual.append(runs.run(["--rate", rate], **times))
         lingered.append(runs.run(["--rate", rate, "--linger", 1000], **times))
+        unprepared.append(runs.run(["--rate", rate, "--segment-mib", 64], **times))
         alone.append(disk_alone(runs, rate, 10))
     return {
         "commands/s": {"value": rate},
         "p99.9 / p50": at_most(5, median(usual, spread)),
         "longest, ms": at_most(10, median(usual, longest_ms)),
         **tails("--linger 1000", lingered),
+        **tails("no files prepared", unprepared),
         **tails("the disk alone", alone),
     }
 

@@ -16,6 +16,7 @@ nothing else; each row ends by itself. Exit code 1: a target was missed or a run
 
 import argparse
 import functools
+import itertools
 import json
 import pathlib
 import shutil
@@ -31,7 +32,7 @@ from paths import paths
 from reference import reference
 from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, steady, steady_lingering
-from uneven import far_failover, hard_paths, partial_failures, uneven
+from uneven import far_failover, hard_paths, narrow_clients, partial_failures, uneven
 
 # The rows of `--only link`.
 LINK = "ethernet-128 ethernet-1k loopback-64 loopback-1024 loopback-16384 lone open-loop slots nine steady beginning kills calm narrow regions".split()
@@ -53,6 +54,13 @@ def against_libraries(runs, flags, targets, figure=throughput):
     return synod, figures
 
 
+def cpu_figures(results, most):
+    return {
+        "replica CPU per command, us": at_most(most, list(map(cpu, results))),
+        "and charged to no process, us": summary(result.get("unattributed_cpu_us_per_command") or 0 for result in results),
+    }
+
+
 def ethernet(payload, targets):
     def measure(runs):
         flags = ["--outstanding", 1024, "--payload", payload, "--network", "ethernet"]
@@ -69,7 +77,7 @@ def ethernet(payload, targets):
 def loopback(outstanding, least, cpu_most):
     def measure(runs):
         synod, figures = against_libraries(runs, ["--outstanding", outstanding], {"tcp": least})
-        return {**figures, "replica CPU per command, us": at_most(cpu_most, list(map(cpu, synod)))}
+        return {**figures, **cpu_figures(synod, cpu_most)}
 
     return measure
 
@@ -81,7 +89,7 @@ def lone(runs):
 
 def open_loop(runs):
     (synod,) = runs.several(["--rate", 400_000])
-    return {"replica CPU per command, us": at_most(1.3, list(map(cpu, synod)))}
+    return cpu_figures(synod, 1.3)
 
 
 def slots(runs):
@@ -128,6 +136,8 @@ def kills(runs, load=("--rate", 5000)):
     return {
         "median gap, ms": at_most(60, statistics.median(gaps)),
         "longest gap, ms": at_most(150, max(gaps)),
+        # A gap is the longest pause up to the next kill, whatever its cause.
+        "longest write to a disk, ms": {"value": max(each["longest_persist_us"] for result in results for each in result["replica_gauges"].values()) / 1000},
     }
 
 
@@ -161,10 +171,15 @@ def handovers(runs):
 
 def calm(runs):
     """Ten minutes of almost all that it can do, and a machine that stands still again and again."""
-    busy = runs.run(["--rate", peak(runs) * 95 // 100], seconds=600)
+    highest = median([runs.run(["--outstanding", 16384]) for _ in range(3)], throughput)
+    rate, before = int(0.95 * highest), len(runs.failures)
+    busy = runs.run(["--rate", rate], seconds=600)
+    runs.excuse_rate(before)
     stalls = [word for second in range(2, 58, 4) for word in ("--fault", f"stop all at {second}s for 300ms")]
     stalled = runs.run(["--rate", 5000, *stalls], seconds=60)
     return {
+        "offered, commands/s": {"value": rate},
+        "acknowledged, commands/s": {"value": round(throughput(busy))},
         "elections at 95 % load": at_most(0, busy["elections"]),
         "elections in 14 stalls of 300 ms": at_most(0, stalled["elections"]),
     }
@@ -189,12 +204,21 @@ def narrow(runs):
 
 
 def regions(runs):
-    flags = ["--network", "5-region", "--loss", 1, "--rate", 1000]
-    others = [(system, transport) for system in LIBRARIES for transport in ("tcp", "tls")]
-    synod, *others = runs.several(flags, (SYNOD, *others), seconds=15)
+    """Latencies depend on who leads. So all systems have the same leader in a round, and each round has another one."""
+    flags = ["--network", "5-region", "--replicas", 5, "--loss", 1, "--rate", 1000]
+
+    def way(subject):
+        leaders = itertools.cycle(range(1, 6))
+        return lambda: runs.run([*flags, "--leader", next(leaders)], subject, seconds=15)
+
+    subjects = [(system, transport) for system in LIBRARIES for transport in ("tcp", "tls")]
+    synod, *others = runs.in_turns([way(subject) for subject in (SYNOD, *subjects)])
+    lowest = [min(results, key=p99) for results in zip(*others)]
     return {
+        "p50, ms": summary(p50(result) / 1000 for result in synod),
         "p99 / p50": at_most(1.8, list(map(tail, synod))),
-        "p99 / lowest p99 of others": at_most(1, median(synod, p99) / min(median(other, p99) for other in others)),
+        "p99 / lowest p99 of others": at_most(1, ratios(synod, lowest, p99)),
+        "elections, all systems": {"value": sum(result["elections"] for result in itertools.chain(synod, *others))},
     }
 
 
@@ -328,12 +352,13 @@ ROWS = [
     ("held", "loopback, 10,000 connections for ten minutes", 11, held),
     ("returns", "loopback, hundreds of clients come back at once", 10, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
+    ("narrow-clients", "clients behind narrow links", 22, narrow_clients),
     ("paths", "reordering, short queues, losses and bursts", 20, paths),
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
     ("partial", "links that become narrow, and a deaf leader", 5, partial_failures),
     ("far-failover", "the leader dies, on long paths", 6, far_failover),
     ("hard-paths", "all systems on narrow and long paths", 22, hard_paths),
-    ("regions", "5-region, 1 % loss, 1,000 commands/s", 15, regions),
+    ("regions", "five regions, 1 % loss between them, 1,000 commands/s", 15, regions),
 ]
 
 

@@ -58,7 +58,7 @@ def hard_paths(runs):
     cases = [
         ("narrow, full", ["--network", "narrow"], 8),
         ("narrow, the leader dies", ["--network", "narrow", "--rate", 600, *kill], 18),
-        ("three regions, the leader dies", ["--network", "5-region", "--rate", 3000, *kill], 18),
+        ("three regions, the leader dies", ["--network", "5-region", "--leader", 1, "--rate", 3000, *kill], 18),
     ]
     figures, before = {}, len(runs.failures)
     for name, load, seconds in cases:
@@ -67,6 +67,27 @@ def hard_paths(runs):
             figures[f"{name}, {system}: commands/s"] = summary(round(throughput(result)) for result in results)
             figures[f"{name}, {system}: p99, ms"] = summary(p99(result) / 1000 for result in results)
     runs.excuse_rate(before)
+    return figures
+
+
+def narrow_clients(runs):
+    """Clients have 10 Mbit/s to each replica, and seconds of work outstanding."""
+    file = runs.arguments.out / "narrow-clients.toml"
+    file.write_text("clients = { mbit_per_s = 10, queue_ms = 100 }\n")
+    store = "--state-machine kv --payload 256"
+    cases = [
+        ("128 writers, one connection", "--payload 32000 --outstanding 128 --clients 128 --connections 1"),
+        ("64 writers", "--payload 16000 --outstanding 64 --clients 64 --connections 64"),
+        ("64 readers", f"{store} --reads 1 --outstanding 8192 --clients 64 --connections 64"),
+        ("one client, 95 % reads", f"{store} --reads 0.95 --outstanding 8192 --clients 1"),
+        ("stale reads, one connection", f"{store} --reads 1 --consistency stale --outstanding 32768 --clients 64 --connections 1"),
+    ]
+    figures = {}
+    for name, load in cases:
+        (results,) = runs.several([*load.split(), "--network", file, "--segment-mib", 16], seconds=30, warmup=1)
+        figures[f"{name}: per second"] = summary(round(throughput(result)) for result in results)
+        figures[f"{name}: p99, s"] = summary(p99(result) / 1e6 for result in results)
+        figures[f"{name}: failed"] = summary(result["failed"] for result in results)
     return figures
 
 
