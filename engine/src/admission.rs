@@ -135,6 +135,20 @@ pub enum AttachVerdict {
     Unknown,
 }
 
+impl AttachVerdict {
+    /// Who has to be told that it is not attached: the `client` that has asked, or the connection that had the session `before`. If
+    /// the request has come late over a former connection, the present one would otherwise wait for its replies in vain.
+    pub fn refusal(self, client: ClientId, before: Option<ClientId>) -> Option<(ClientId, Reason)> {
+        match self {
+            AttachVerdict::Refused(reason) => Some((client, reason)),
+            AttachVerdict::Attached if before != Some(client) => {
+                Some((before?, Reason::NotAttached))
+            }
+            AttachVerdict::Attached | AttachVerdict::Unknown => None,
+        }
+    }
+}
+
 /// The verdict on a request to close a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloseVerdict {

@@ -16,7 +16,7 @@ const RETRY_US_UNKNOWN: u32 = 20_000;
 const MEASURE_NS: u64 = 10_000_000;
 /// The rate while nothing has drained for a long time. It says nothing about the time after that.
 const STALLED_RATE: u64 = 1;
-/// The limit of the path is so many times higher for a session that has not had its share of it.
+/// The limit of the path is this many times higher for a session that has not had its share of it.
 const SHARE_PATH_FACTOR: usize = 3;
 /// While a session is kept out, it may exceed the limit of the path by one byte for so many that leave the intake.
 const DRAINED_PER_PATH_BYTE: u64 = 2;

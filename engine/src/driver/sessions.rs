@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use super::{CLIENT_MALFORMED_MAX, Driver, OPEN_RETRY_US};
-use crate::admission::{AttachVerdict, CloseVerdict, OpenVerdict};
+use crate::admission::{CloseVerdict, OpenVerdict};
 use crate::entry::Entry;
 use crate::ids::{ClientId, CommandNumber, SessionId, Time};
 use crate::seams::{Network, SnapshotStore, StateMachine, Wal};
@@ -61,17 +61,13 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
 
     pub(super) fn attach(&mut self, client: ClientId, session: SessionId, token: u64) {
         let (sessions, applied) = (&self.state.sessions, self.state.applied());
-        let before = self.admission.route(session).filter(|it| *it != client);
+        let before = self.admission.route(session);
         let attaching = self
             .admission
             .attach(client, session, token, sessions, applied);
-        let (refused, reason) = match (attaching, before) {
-            (AttachVerdict::Refused(reason), _) => (client, reason),
-            // If this has come late over a former connection, the present one would wait for its replies in vain.
-            (AttachVerdict::Attached, Some(before)) => (before, Reason::NotAttached),
-            (AttachVerdict::Attached | AttachVerdict::Unknown, _) => return,
-        };
-        self.refuse(refused, session, CommandNumber(0), reason);
+        if let Some((refused, reason)) = attaching.refusal(client, before) {
+            self.refuse(refused, session, CommandNumber(0), reason);
+        }
     }
 
     pub(super) fn close(&mut self, now: Time, client: ClientId, session: SessionId) {

@@ -46,6 +46,7 @@ pub struct RaftRs {
     /// Questions whether this replica still leads that were answered, each with the index that has to be applied.
     reads: VecDeque<(u64, u64)>,
     confirmed: u64,
+    has_refused: bool,
     /// Each answer to a heartbeat repeats a probe of up to 1 MiB. If heartbeats overtook those, they would flood a narrow link. Elsewhere
     /// they should overtake, since reads wait for them.
     heartbeat_lane: Lane,
@@ -169,6 +170,7 @@ impl Protocol for RaftRs {
             pending: VecDeque::new(),
             reads: VecDeque::new(),
             confirmed: 0,
+            has_refused: false,
             heartbeat_lane: match is_long_path(&config.timers) {
                 true => Lane::Data,
                 false => Lane::Control,
@@ -202,7 +204,12 @@ impl Protocol for RaftRs {
         message.set_entries(values.into_iter().map(entry).collect::<Vec<_>>().into());
         if self.node.step(message).is_err() {
             self.counters.proposals_dropped += 1;
+            self.has_refused = true;
         }
+    }
+
+    fn take_refusal(&mut self) -> bool {
+        std::mem::take(&mut self.has_refused)
     }
 
     fn take_over(&mut self) {

@@ -107,7 +107,7 @@ pub trait Protocol: Sized {
     fn report_metrics(&self, report: &mut Report<'_>);
 }
 
-/// Whether these timers were made for a round trip or a queue of 50 ms or more. Unlike the others, this one does not depend on the faults of a run.
+/// Whether these timers were made for a round trip or a queue of 50 ms or more. Unlike the election timeout, `retransmit_ns` does not depend on the faults of a run.
 pub fn is_long_path(timers: &Timers) -> bool {
     timers.retransmit_ns >= 400_000_000
 }

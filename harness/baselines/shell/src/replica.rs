@@ -5,9 +5,7 @@ mod report;
 use std::collections::VecDeque;
 use std::future::Future;
 
-use synod_engine::admission::{
-    Admission, AttachVerdict, CloseVerdict, OpenVerdict, RequestVerdict,
-};
+use synod_engine::admission::{Admission, CloseVerdict, OpenVerdict, RequestVerdict};
 use synod_engine::batch::Batcher;
 use synod_engine::config::{Config, Limits};
 use synod_engine::entry::Entry;
@@ -236,11 +234,12 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
 
     fn attach(&mut self, client: ClientId, session: SessionId, token: u64) {
         let (sessions, applied) = (&self.state.sessions, self.state.applied());
+        let before = self.admission.route(session);
         let attaching = self
             .admission
             .attach(client, session, token, sessions, applied);
-        if let AttachVerdict::Refused(reason) = attaching {
-            self.refuse(client, session, CommandNumber(0), reason);
+        if let Some((refused, reason)) = attaching.refusal(client, before) {
+            self.refuse(refused, session, CommandNumber(0), reason);
         }
     }
 
@@ -358,7 +357,7 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
         }
     }
 
-    /// Clients resend only on evidence. So a leader whose library has refused a proposal resigns and returns in one announcement.
+    /// Clients resend only on evidence. So a leader whose library has refused a proposal tells them that it has resigned and returned.
     fn handle_refusal(&mut self, now: Time) {
         if self.protocol.take_refusal() {
             self.forget_admitted();
@@ -367,9 +366,10 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
         }
         if self.refusal_due_at.take_if(|at| *at <= now).is_some() && self.serving {
             let Leadership { ballot, leader } = self.announced;
-            let frames =
-                [None, leader].map(|leader| ServerMessage::Leader { ballot, leader }.encode());
-            self.network.announce(frames.concat().into());
+            for leader in [None, leader] {
+                let news = ServerMessage::Leader { ballot, leader };
+                self.network.announce(news.encode());
+            }
         }
     }
 
