@@ -73,6 +73,7 @@ impl Dialler {
                         () = until(&mut sought, |sought| !sought.contains(replica)) => None,
                     };
                     let Some((reason, refused)) = kept else {
+                        self.set_answering(false);
                         shared.left(replica);
                         self.persistence.reset();
                         continue;
