@@ -13,8 +13,15 @@ const BROKEN_MAX: f64 = 0.5;
 const RETURN_MS_MAX: u64 = 10_000;
 /// Shorter stretches than this many intervals say little.
 const STRETCH: usize = 5;
-/// Where replies come in bursts, as to a closed loop on a long path, a stretch has so many of them.
+/// Where replies come in bursts, as to a closed loop on a long path, a stretch has this many of them.
 const STRETCH_BURSTS: usize = 4;
+const STRETCH_MAX: usize = (RETURN_MS_MAX / INTERVAL_MS / 2) as usize;
+/// Where replies were too rare for a stretch, the first one shows that the service is back.
+const ANY_REPLY: Usual = Usual {
+    intervals: STRETCH,
+    acknowledged: 0.0,
+    p99_us: f64::INFINITY,
+};
 
 /// For a load that kept no stalls: whole intervals without an acknowledgement, which are shorter than the stalls were.
 pub fn empty_intervals(acknowledged: &[u64]) -> Vec<(u64, u64)> {
@@ -117,7 +124,10 @@ impl Service<'_> {
             0.0 => {
                 let bursts = acknowledged.split(|count| *count == 0.0);
                 let bursts = bursts.filter(|burst| !burst.is_empty()).count();
-                let intervals = (STRETCH_BURSTS * count).checked_div(bursts)?;
+                let intervals = STRETCH_BURSTS * count / bursts.max(1);
+                if intervals > count.min(STRETCH_MAX) {
+                    return Some(ANY_REPLY);
+                }
                 (intervals, acknowledged.iter().sum::<f64>() / count as f64)
             }
             each => (STRETCH, each),
@@ -275,6 +285,14 @@ mod tests {
             attribute(&mut faults, &[], &timeline(&acknowledged, 0..0));
             assert_eq!(faults[0].recovered_after_ms, expected, "{after:?}");
         }
+    }
+
+    #[test]
+    fn a_load_with_hardly_any_replies_is_back_with_the_next_one() {
+        let (mut acknowledged, mut faults) = ([0; 120], [fault(600)]);
+        acknowledged[8] = 1;
+        attribute(&mut faults, &[], &timeline(&acknowledged, 0..0));
+        assert_eq!(faults[0].recovered_after_ms, Some(0));
     }
 
     #[test]
