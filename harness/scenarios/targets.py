@@ -204,7 +204,7 @@ def narrow(runs):
 
 
 def regions(runs):
-    """Latencies depend on who leads. So all systems have the same leader in a round, and each round has another one."""
+    """Latencies depend on who leads. So all systems have the same leader in a round, and each round has a different one."""
     flags = ["--network", "5-region", "--replicas", 5, "--loss", 1, "--rate", 1000]
 
     def way(subject):
