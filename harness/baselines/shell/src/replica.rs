@@ -30,6 +30,8 @@ use crate::reads::Reads;
 
 /// How long a client should wait that cannot open a session now, in microseconds: as Synod says.
 const OPEN_RETRY_US: u32 = 100_000;
+/// OmniPaxos may depose a new leader within this many election timeouts.
+const SETTLED_TIMEOUTS: u64 = 3;
 /// The time from a refusal by the library until the clients are asked for their requests again.
 const REFUSAL_PAUSE_NS: u64 = 100_000_000;
 
@@ -54,9 +56,9 @@ pub struct Replica<P, M> {
     announced: Leadership,
     /// When to tell the clients that what they have sent was forgotten.
     refusal_due_at: Option<Time>,
-    /// When this replica next tries to take over, if it is to be the first leader of a new cluster and has not been.
-    take_over_at: Option<Time>,
-    take_over_every_ns: u64,
+    /// Who leads and since when, as long as this replica is to be the first lasting leader of a new cluster.
+    first_leadership: Option<(Leadership, Time)>,
+    settled_after_ns: u64,
     /// Reads that the WAL has not taken yet.
     to_read: VecDeque<(Slot, Slot)>,
     status: StatusQueue,
@@ -102,8 +104,8 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
             serving: false,
             announced: Leadership::UNKNOWN,
             refusal_due_at: None,
-            take_over_at: is_first_leader.then_some(Time(0)),
-            take_over_every_ns: 2 * config.timers.election_timeout_ns,
+            first_leadership: is_first_leader.then_some((Leadership::UNKNOWN, Time(0))),
+            settled_after_ns: SETTLED_TIMEOUTS * config.timers.election_timeout_ns,
             to_read: VecDeque::new(),
             status: StatusQueue::default(),
             counters: Counters::default(),
@@ -343,17 +345,17 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
     }
 
     fn take_over_if_due(&mut self, now: Time) {
-        if self.serving {
-            self.take_over_at = None;
-        }
-        if self
-            .announced
-            .leader
-            .is_some_and(|leader| leader != self.id)
-            && self.take_over_at.is_some_and(|at| at <= now)
-        {
-            self.take_over_at = Some(now.plus(self.take_over_every_ns));
-            self.protocol.take_over();
+        let Some((seen, since)) = &mut self.first_leadership else {
+            return;
+        };
+        if *seen != self.announced || seen.leader.is_none() {
+            (*seen, *since) = (self.announced, now);
+        } else if now.since(*since) >= self.settled_after_ns {
+            *since = now;
+            match self.serving {
+                true => self.first_leadership = None,
+                false => self.protocol.take_over(),
+            }
         }
     }
 

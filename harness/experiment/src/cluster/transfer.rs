@@ -25,29 +25,33 @@ impl Cluster<'_> {
         &mut self,
         progress: &Progress,
     ) -> anyhow::Result<ReplicaId> {
-        let mut leader = self.wait_for_leader().await?;
-        let wanted = self.plan.leader.map_or(leader, ReplicaId);
-        if leader != wanted {
-            progress.step(&format!("waiting for replica {} to take over", wanted.0));
-        }
-        let (deadline, mut reason) = (Instant::now() + PLANNED_LEADER_MAX, String::new());
-        while leader != wanted {
-            anyhow::ensure!(
-                Instant::now() < deadline,
-                "replica {} did not become the leader within {} s{reason}: the logs of the replicas are in {}",
-                wanted.0,
-                PLANNED_LEADER_MAX.as_secs(),
-                self.layout.results.display()
-            );
-            if self.plan.transfers_to_leader()
-                && let Err(error) = self.transfer(leader, Some(wanted)).await
-            {
-                reason = format!(" ({error:#})");
+        let Some(wanted) = self.plan.leader.map(ReplicaId) else {
+            return self.wait_for_leader().await;
+        };
+        progress.step(&format!("waiting until replica {} leads", wanted.0));
+        let settled_after = self.plan.leader_settled_after();
+        let limit = PLANNED_LEADER_MAX + 3 * settled_after;
+        let (began, mut leads_since, mut reason) = (Instant::now(), None, String::new());
+        while began.elapsed() < limit {
+            let leader = self.wait_for_leader().await?;
+            leads_since = (leader == wanted).then(|| leads_since.unwrap_or_else(Instant::now));
+            match leads_since {
+                Some(since) if since.elapsed() >= settled_after => return Ok(leader),
+                None if self.plan.transfers_to_leader() => {
+                    if let Err(error) = self.transfer(leader, Some(wanted)).await {
+                        reason = format!(" ({error:#})");
+                    }
+                }
+                Some(_) | None => {}
             }
             sleep(ASK_EVERY).await;
-            leader = self.wait_for_leader().await?;
         }
-        Ok(leader)
+        anyhow::bail!(
+            "replica {} did not become the leader within {} s{reason}: the logs of the replicas are in {}",
+            wanted.0,
+            limit.as_secs(),
+            self.layout.results.display()
+        )
     }
 
     /// Tells `leader` to hand over, and returns the replica that has taken over. Who leads afterwards is no evidence of that:

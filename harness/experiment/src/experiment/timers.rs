@@ -2,6 +2,8 @@
 //! OmniPaxos needs several rounds. So where something is done to a cluster, each library gets the timers with which it notices a silent leader as
 //! soon as Synod does. Without a fault all keep the longer ones, which only spare them elections.
 
+use std::time::Duration;
+
 use synod_engine::config::Timers;
 use synod_node::choices::Consistency;
 use synod_node::replica_file::TimersTable;
@@ -43,6 +45,14 @@ impl Plan {
             retransmit_ms: Some(millis(usual.retransmit_ns) + 4 * trip_ms),
             lease_ms,
             ..TimersTable::default()
+        }
+    }
+
+    /// How long a first leader has to last before it is likely to stay. OmniPaxos often deposes it in one of the next rounds.
+    pub fn leader_settled_after(&self) -> Duration {
+        match self.subject.system {
+            System::Omnipaxos => Duration::from_millis(3 * self.timeout().least_ms),
+            _ => Duration::ZERO,
         }
     }
 

@@ -185,6 +185,15 @@ fn problems(plan: &Plan, measured: &Measured) -> Vec<String> {
             counted(load.failed, "command")
         ));
     }
+    if let Some(id) = plan.leader.filter(|_| plan.faults.is_empty())
+        && let Some(gauges) = measured.metrics.gauges.get(&id)
+        && gauges.get(metrics::LEADING.name) == Some(&0)
+        && measured.metrics.counter(metrics::ELECTIONS) == 0
+    {
+        problems.push(format!(
+            "replica {id} lost its leadership before the measured window"
+        ));
+    }
     // No fault excuses a wrong answer, and a client that has given up is missing from the figures.
     problems.extend(load.first_errors());
     if plan.subject.system == System::Synod {
