@@ -14,6 +14,7 @@ use crate::host::Host;
 use crate::hosts::Hosts;
 use crate::impairment::Impairment;
 use crate::network::Network;
+use crate::quantities::MegabitsPerSecond;
 use crate::router::messages::RouterReport;
 use finding::{Finding, Quantity};
 use probe::{HEADER_BYTES, Outcome, PACKET_BYTES_MIN, Probe, Trial};
@@ -75,6 +76,7 @@ pub fn run(network: Option<&Network>, replicas: u8, seed: u64) -> anyhow::Result
         .transpose()?;
     let links = different_links(network, replicas);
     let mtu = network.map_or(LOOPBACK_MTU, |network| network.mtu.get());
+    let interface = network.and_then(|network| network.interface_rate);
     progress.step(&format!("probing {} different links", links.len()));
     let mut findings = Vec::new();
     let probes = links
@@ -87,7 +89,7 @@ pub fn run(network: Option<&Network>, replicas: u8, seed: u64) -> anyhow::Result
         findings.push(Finding::new(&link.name, Quantity::MtuBytes, asked, found));
         if !link.impairment.cut {
             findings.extend(shares(link, probe)?);
-            findings.extend(rate(link, probe, mtu)?);
+            findings.extend(rate(link, probe, mtu, interface)?);
         }
     }
     drop(probes);
@@ -103,6 +105,10 @@ pub fn run(network: Option<&Network>, replicas: u8, seed: u64) -> anyhow::Result
         ]))?;
     }
     let direct = Ceiling::find(hosts.as_ref(), mtu)?;
+    if let Some(rate) = interface {
+        let (asked, found) = (rate.get(), direct.train_mbit_per_s);
+        findings.push(Finding::new("interface", Quantity::MbitPerS, asked, found));
+    }
     let routed = match &hosts {
         Some(hosts) if emulated => {
             hosts.route(one, other)?;
@@ -265,11 +271,20 @@ fn shares(link: &Link, probe: &Probe) -> anyhow::Result<Vec<Finding>> {
 }
 
 /// Offers a narrow link more than it takes: what arrives is its rate, and how late it arrives is its queue.
-fn rate(link: &Link, probe: &Probe, mtu: u16) -> anyhow::Result<Vec<Finding>> {
+fn rate(
+    link: &Link,
+    probe: &Probe,
+    mtu: u16,
+    interface: Option<MegabitsPerSecond>,
+) -> anyhow::Result<Vec<Finding>> {
     let impairment = &link.impairment;
     let (Some(rate), Some(queue)) = (impairment.mbit_per_s, impairment.queue()) else {
         return Ok(Vec::new());
     };
+    if interface.is_some_and(|interface| interface.get() < OVERLOAD * rate.get()) {
+        // The link can't be offered enough.
+        return Ok(Vec::new());
+    }
     let packet_bytes = usize::from(mtu);
     let packet_s = packet_bytes as f64 / (rate.get() * 125_000.0);
     let train = probe

@@ -28,6 +28,10 @@ const ROUTED: &str = "routed";
 pub const TUN: &str = "/dev/net/tun";
 /// What may wait for the router while it has no processor: beyond that the kernel drops packets.
 const WAITING_PACKETS: u32 = 10_000;
+/// An interface with a limited rate sends two trains at once after a pause. With less, each late timer would lower its rate.
+const BURST_BYTES: u32 = 140_000;
+/// Its queue holds a thousand trains, as that of a real one does. So the sockets are usually full before it is.
+const QUEUE_BYTES: u32 = 1_000 << 16;
 
 pub struct Hosts {
     network: Network,
@@ -156,12 +160,15 @@ impl Hosts {
         self.divert((one.min(other), one.max(other)), true)
     }
 
-    /// Every impaired direction.
-    fn pairs(&self) -> Vec<(Host, Host, Impairment)> {
+    fn directions(&self) -> impl Iterator<Item = (Host, Host)> {
         let hosts = self.places.keys();
         let pairs = hosts.flat_map(|from| self.places.keys().map(move |to| (*from, *to)));
-        pairs
-            .filter(|(from, to)| from != to)
+        pairs.filter(|(from, to)| from != to)
+    }
+
+    /// Every impaired direction.
+    fn pairs(&self) -> Vec<(Host, Host, Impairment)> {
+        self.directions()
             .map(|(from, to)| (from, to, self.network.between(from, to)))
             .filter(|(_, _, impairment)| !impairment.is_none())
             .collect()
@@ -183,8 +190,13 @@ impl Hosts {
             self.between(link.0, link.1).is_none() && !self.held.borrow().contains(link)
         };
         let pairs = links.map(|(from, to)| (from.min(to), from.max(to)));
-        for pair in pairs.collect::<BTreeSet<_>>() {
-            let free = is_free(&pair) && is_free(&(pair.1, pair.0));
+        let mut pairs: BTreeSet<_> = pairs.collect();
+        // Each device has the rate of an interface, so a host that used both would have it twice.
+        let are_tied = self.network.interface_rate.is_some();
+        let routes_all = are_tied && !self.directions().all(|link| is_free(&link));
+        pairs.extend(self.directions().filter(|(from, to)| are_tied && from < to));
+        for pair in pairs {
+            let free = !routes_all && is_free(&pair) && is_free(&(pair.1, pair.0));
             self.divert(pair, !free)?;
         }
         Ok(())
@@ -245,7 +257,18 @@ impl Place {
             place.netlink.set_up(DIRECT)
         };
         cable().with_context(|| format!("{host} cannot be joined to the switch"))?;
+        place.limit_rate(DIRECT, network)?;
         Ok(place)
+    }
+
+    fn limit_rate(&self, device: &str, network: &Network) -> anyhow::Result<()> {
+        let Some(rate) = network.interface_rate else {
+            return Ok(());
+        };
+        let bytes_per_s = (rate.get() * 125_000.0) as u64;
+        let limited = (self.netlink).limit_rate(device, bytes_per_s, BURST_BYTES, QUEUE_BYTES);
+        limited
+            .context("interface_mbit_per_s needs the kernel's token buckets (`modprobe sch_tbf`)")
     }
 
     /// A device to the router, in the namespace of this thread.
@@ -262,6 +285,7 @@ impl Place {
             self.netlink.set_up(ROUTED)
         };
         set().context("a TUN device cannot be set up")?;
+        self.limit_rate(ROUTED, network)?;
         Ok(device)
     }
 }

@@ -12,6 +12,7 @@ const RTM_NEWLINK: u16 = 16;
 const RTM_NEWADDR: u16 = 20;
 const RTM_NEWROUTE: u16 = 24;
 const RTM_DELROUTE: u16 = 25;
+const RTM_NEWQDISC: u16 = 36;
 
 const NLM_F_REQUEST: u16 = 0x001;
 const NLM_F_ACK: u16 = 0x004;
@@ -32,6 +33,11 @@ const IFA_LOCAL: u16 = 2;
 const RTA_DST: u16 = 1;
 const RTA_OIF: u16 = 4;
 const RTA_PREFSRC: u16 = 7;
+const TCA_KIND: u16 = 1;
+const TCA_OPTIONS: u16 = 2;
+const TCA_TBF_PARMS: u16 = 1;
+const TCA_TBF_RATE64: u16 = 4;
+const TCA_TBF_BURST: u16 = 6;
 
 const AF_INET: u8 = 2;
 const IFF_UP: u32 = 1;
@@ -39,6 +45,8 @@ const RT_TABLE_MAIN: u8 = 254;
 const RTPROT_STATIC: u8 = 4;
 const RT_SCOPE_LINK: u8 = 253;
 const RTN_UNICAST: u8 = 1;
+const TC_H_ROOT: u32 = u32::MAX;
+const TC_LINKLAYER_ETHERNET: u8 = 1;
 
 /// Length, type, flags, sequence number, port.
 const HEADER_BYTES: usize = 16;
@@ -110,6 +118,33 @@ impl Netlink {
         let mut message = Message::link(RTM_NEWLINK, 0, self.index(name)?, 0);
         message.attribute(IFLA_MTU, &u32::from(mtu).to_ne_bytes());
         message.attribute(IFLA_TXQLEN, &packets.to_ne_bytes());
+        self.ask(message)
+    }
+
+    /// Limits what a device sends with a token bucket, as `tc qdisc add … tbf` does.
+    pub fn limit_rate(
+        &self,
+        name: &str,
+        bytes_per_s: u64,
+        burst_bytes: u32,
+        queue_bytes: u32,
+    ) -> io::Result<()> {
+        let mut message = Message::new(RTM_NEWQDISC, NLM_F_CREATE);
+        // `struct tcmsg`: family, device, handle, parent and information.
+        let header = [0, self.index(name)?, 0, TC_H_ROOT, 0];
+        message
+            .0
+            .extend(header.into_iter().flat_map(u32::to_ne_bytes));
+        // `struct tc_tbf_qopt`. Its own fields for the rate and the burst are too short, so those follow as attributes.
+        let mut parameters = [0; 36];
+        parameters[1] = TC_LINKLAYER_ETHERNET;
+        parameters[24..28].copy_from_slice(&queue_bytes.to_ne_bytes());
+        message.attribute(TCA_KIND, b"tbf\0");
+        message.nested(TCA_OPTIONS, |options| {
+            options.attribute(TCA_TBF_PARMS, &parameters);
+            options.attribute(TCA_TBF_RATE64, &bytes_per_s.to_ne_bytes());
+            options.attribute(TCA_TBF_BURST, &burst_bytes.to_ne_bytes());
+        });
         self.ask(message)
     }
 

@@ -12,13 +12,15 @@ use toml::Spanned;
 use crate::host::Host;
 use crate::impairment::Impairment;
 use crate::presets;
-use crate::quantities::{Mtu, Percent};
+use crate::quantities::{MegabitsPerSecond, Mtu, Percent};
 
 #[derive(Clone, Debug)]
 pub struct Network {
     /// The preset, or the path of the file.
     pub name: String,
     pub mtu: Mtu,
+    /// What a host can send to all others together.
+    pub interface_rate: Option<MegabitsPerSecond>,
     /// The file, for those who want to know, and for errors.
     pub text: String,
     /// What every link between replicas loses, whatever the file says.
@@ -44,6 +46,7 @@ struct Link {
 struct NetworkFile {
     #[serde(default)]
     mtu: Mtu,
+    interface_mbit_per_s: Option<MegabitsPerSecond>,
     places: Option<u8>,
     all: Option<Spanned<Impairment>>,
     clients: Option<Spanned<Impairment>>,
@@ -118,6 +121,7 @@ impl Network {
         let network = Network {
             name: name.to_owned(),
             mtu: file.mtu,
+            interface_rate: file.interface_mbit_per_s,
             text: text.to_owned(),
             loss: None,
             places: file.places,

@@ -6,9 +6,10 @@ pub const LOOPBACK: &str = "loopback";
 pub const ETHERNET: &str = "ethernet";
 
 /// A name and the file.
-pub const PRESETS: [(&str, &str); 8] = [
+pub const PRESETS: [(&str, &str); 9] = [
     (ETHERNET, include_str!("presets/ethernet.toml")),
     ("jumbo", include_str!("presets/jumbo.toml")),
+    ("gigabit", include_str!("presets/gigabit.toml")),
     ("3-az", include_str!("presets/3-az.toml")),
     ("5-region", include_str!("presets/5-region.toml")),
     ("narrow", include_str!("presets/narrow.toml")),
