@@ -1,6 +1,5 @@
 //! QUIC's endpoint with all of its connections, and lists of those that need attention.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,6 +14,7 @@ use super::client::ClientStream;
 use super::deadlines::Deadlines;
 use super::fragmentation::Fragmentation;
 use super::greeting::{ClientGreeting, PeerGreeting};
+use super::output_queue::{OutputQueue, Sender};
 use super::peer::PeerStreams;
 use super::received::Received;
 use super::redundancy::{PathState, ROUND_TRIP_MIN, Redundancy};
@@ -121,8 +121,8 @@ pub struct Connections<S = Stage> {
     notes: Vec<Note>,
     /// Connections to which something has happened.
     fresh: Vec<usize>,
-    /// Connections that may have something to send. They take turns.
-    dirty: VecDeque<usize>,
+    /// Connections that may have something to send.
+    dirty: OutputQueue,
     /// As of the last output of each.
     deadlines: Deadlines,
     /// The connection that was last loaded into the cache.
@@ -134,6 +134,7 @@ struct Note {
     /// Whether it is listed in `fresh` and in `dirty`.
     is_fresh: bool,
     is_dirty: bool,
+    sender: Sender,
 }
 
 /// What follows from a datagram.
@@ -157,7 +158,7 @@ impl<S: Prefetch> Connections<S> {
             all: Vec::new(),
             notes: Vec::new(),
             fresh: Vec::new(),
-            dirty: VecDeque::new(),
+            dirty: OutputQueue::default(),
             deadlines: Deadlines::default(),
             loaded: usize::MAX,
         }
@@ -298,7 +299,7 @@ impl<S: Prefetch> Connections<S> {
 
     /// Whether a connection may have something to send.
     pub fn has_output(&self) -> bool {
-        !self.dirty.is_empty()
+        self.dirty.first().is_some()
     }
 
     /// Something has happened to this connection.
@@ -316,8 +317,13 @@ impl<S: Prefetch> Connections<S> {
         if let Some(note) = self.notes.get_mut(at)
             && !std::mem::replace(&mut note.is_dirty, true)
         {
-            self.dirty.push_back(at);
+            self.dirty.push(at, note.sender);
         }
+    }
+
+    /// This connection leads to a peer, so from now on it does not wait in line with the clients.
+    pub fn note_peer(&mut self, at: usize) {
+        self.notes[at].sender.is_peer = true;
     }
 
     /// The next connection to which something has happened.
@@ -338,13 +344,13 @@ impl<S: Prefetch> Connections<S> {
 
     /// A connection that may have something to send. It remains listed until [`Connections::transmit`] finds nothing.
     pub fn next_output(&mut self) -> Option<usize> {
-        while let Some(at) = self.dirty.front().copied() {
+        while let Some(at) = self.dirty.first() {
             if self.notes[at].is_dirty && self.all[at].is_some() {
                 self.load(at);
                 return Some(at);
             }
             self.notes[at].is_dirty = false;
-            self.dirty.pop_front();
+            self.dirty.pop();
         }
         None
     }
@@ -364,12 +370,13 @@ impl<S: Prefetch> Connections<S> {
         }
         let transmit = connection.transmit((now, packets_max), buffer);
         match &transmit {
-            // It is the turn of the others. After a short packet there is rarely another one, which is found out while
-            // the connection is at hand.
-            Some(transmit) if transmit.size >= mtu => self.dirty.rotate_left(1),
-            Some(_) => {}
+            // After a short packet there is rarely another one, which is found out while the connection is at hand.
+            Some(Transmit { size, .. }) => {
+                self.dirty
+                    .note_sent(&mut self.notes[at].sender, *size, *size >= mtu)
+            }
             None => {
-                let listed = self.dirty.pop_front();
+                let listed = self.dirty.pop();
                 assert_eq!(listed, Some(at), "another one was asked for");
                 self.notes[at].is_dirty = false;
                 self.schedule(at);

@@ -22,6 +22,7 @@ mod greeting;
 mod hints;
 mod links;
 mod network;
+mod output_queue;
 mod peer;
 pub mod reassembly;
 pub mod received;

@@ -137,6 +137,7 @@ impl Endpoint {
         let streams = PeerStreams::new(greeted, differences.is_some());
         connection.stage = Stage::Peer(Box::new(streams));
         connection.limit = None;
+        self.connections.note_peer(at);
         self.arrivals.push_link_ready(peer);
         let link = self.links.get_mut(peer).expect("only peers are greeted");
         let before = link.up.replace(at);
