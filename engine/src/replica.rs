@@ -159,6 +159,7 @@ impl Replica {
             Input::PeerGone(peer) => self.on_peer_gone(now, peer, out),
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
             Input::RoundTrip { peer, round_trip } => self.on_round_trip(now, peer, round_trip),
+            Input::Replied { bytes } => self.on_replied(bytes),
             Input::Unsent { peer, bytes } => self.on_unsent(peer, bytes),
             Input::Paused { gap_ns } => self.on_pause(now, gap_ns),
             Input::Deadline => self.on_deadline(now, out),

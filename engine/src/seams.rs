@@ -230,6 +230,11 @@ pub trait Network {
         0
     }
 
+    /// The bytes of all frames for clients so far. Without it, a leader whose clients fill its interface takes that for a failure of its links.
+    fn replied_bytes(&self) -> u64 {
+        0
+    }
+
     /// Sends what has been collected for peers without waiting for the end of the turn, if that is possible. Their part of the
     /// work on a slot takes longest, and so it runs beside what this replica writes and applies.
     fn flush_peers(&mut self) {}

@@ -164,6 +164,10 @@ impl Network for QuicNetwork {
         self.mesh.link(peer).map_or(0, |link| link.unsent_bytes())
     }
 
+    fn replied_bytes(&self) -> u64 {
+        self.counters.client_sent.bytes.get()
+    }
+
     fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
         let path = self.mesh.link(peer)?.stats()?.path;
         // Quinn keeps the deviation to itself, so round trips are taken to lie as far above their mean as below.

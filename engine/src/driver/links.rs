@@ -27,5 +27,9 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                     .step(now, Input::Unsent { peer, bytes }, &mut self.out);
             }
         }
+        if self.replica.leads() {
+            let bytes = self.network.replied_bytes();
+            (self.replica).step(now, Input::Replied { bytes }, &mut self.out);
+        }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! First the leader takes no more commands in. It lets everything be chosen that it has taken in and can propose, and waits until its
 //! successor holds all of it. Then it asks the successor to stand for election at once. The successor names the leader's
-//! ballot in its Prepare, because acceptors protect a leader at work from all other candidates. If its links are the reason, it does not
-//! wait for what it has taken in, and the clients send that again.
+//! ballot in its Prepare, because acceptors protect a leader at work from all other candidates. If its links are the reason, or its backlog
+//! takes too long, it does not wait for what it has taken in, and the clients send that again.
 //!
 //! Nothing about safety depends on this. The successor is a candidate like any other: it needs promises from a quorum, and it
 //! proposes again what these contain. If the message is lost, late, repeated, or wrong, there is an election too many or none.
@@ -20,6 +20,8 @@ use crate::wire::client::TransferRefusal;
 pub const YIELD_AFTER_NS: u64 = 10_000_000_000;
 /// No stage takes more election timeouts, even if values are still being chosen. The intake may have been filled for a wider path.
 const TIMEOUTS_MAX: u64 = 3;
+/// After so many, a backlog is left to the successor.
+const BACKLOG_TIMEOUTS_MAX: u64 = 2;
 
 /// What a leader knows about its successor.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +49,11 @@ impl Handover {
     pub fn ask(&mut self, now: Time) {
         self.is_asked = true;
         self.since = now;
+    }
+
+    /// Whether clients have been refused for so long that they had better send what is still open to the successor.
+    pub fn is_held_up(&self, now: Time, timeout_ns: u64) -> bool {
+        !self.is_asked && now.since(self.since) / BACKLOG_TIMEOUTS_MAX >= timeout_ns
     }
 
     /// Whether this stage takes too long. The others would have elected a new leader by then if this one had died. Until `chosen_at`,

@@ -148,6 +148,8 @@ impl Replica {
         if let Some(handover) = leader.handover {
             if handover.is_overdue(now, leader.progress_at(), self.timeout_ns()) {
                 self.abandon_handover();
+            } else if handover.is_held_up(now, self.timeout_ns()) {
+                self.leave_backlog_to(now, handover.to);
             }
         } else if now >= leader.excused_until && self.only_own_disk_hangs(now, leader) {
             self.counters.disk_handovers += u64::from(self.give_way(now, false));
@@ -180,6 +182,34 @@ impl Replica {
             && leader.acknowledged_by(self.config.replica) < self.slots.commit_index()
             && leader.stuck_ns(now) < patience_ns / 2
             && self.others_keep_up(now)
+    }
+
+    /// Makes the handover urgent, unless it is the successor that holds it up.
+    fn leave_backlog_to(&mut self, now: Time, to: ReplicaId) {
+        let (expected, could_elect) = (self.expected_of(to, 1), self.could_elect(now));
+        if let Role::Leader(leader) = &mut self.role
+            && could_elect
+            && leader.in_flight_slots() > 0
+            && leader.acknowledged_by(to) >= expected
+            && suits(
+                to,
+                &self.election,
+                now,
+                &self.config,
+                (leader.ballot, expected),
+            )
+            .is_ok()
+            && let Some(handover) = &mut leader.handover
+        {
+            handover.is_urgent = true;
+        }
+    }
+
+    pub(super) fn on_replied(&mut self, bytes: u64) {
+        if let Role::Leader(leader) = &mut self.role {
+            let peers = self.config.voters.without(self.config.replica);
+            leader.slowdown.on_replied(bytes, peers.len());
+        }
     }
 
     /// Begins to hand over to the most suitable replica, and returns whether there is one.

@@ -81,6 +81,11 @@ pub enum Input {
         /// The result.
         round_trip: RoundTrip,
     },
+    /// Clients were sent something, which may have taken the room of values on the way out.
+    Replied {
+        /// Of all frames for clients since this replica started.
+        bytes: u64,
+    },
     /// Values wait for the link to a peer.
     Unsent {
         /// The peer.

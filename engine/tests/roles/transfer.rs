@@ -346,7 +346,7 @@ fn a_handover_may_take_three_times_as_long_while_values_are_still_being_chosen()
     for _ in 0..6 {
         one.step(Input::Entry(request(200_000).into()));
     }
-    one.step(Input::HandOver(ReplicaId(3)));
+    one.step(Input::HandOver(ReplicaId(2)));
     let goes_on = [2, 3, 4, 5, 6].map(|slot| {
         one.now += 200 * MS;
         one.receive(3, following(own, slot - 1));
@@ -355,6 +355,29 @@ fn a_handover_may_take_three_times_as_long_while_values_are_still_being_chosen()
         one.replica.hands_over_to().is_some()
     });
     assert_eq!(goes_on, [true, true, true, true, false]);
+}
+
+/// To give up would refuse clients for nothing, and each further attempt would meet the same backlog.
+#[test]
+fn a_backlog_that_outlasts_two_timeouts_is_left_to_a_successor_that_keeps_up() {
+    for (successor, expected) in [(3, Some(600 * MS)), (2, None)] {
+        let (mut one, own) = followed(config(3));
+        for _ in 0..20 {
+            one.step(Input::Entry(request(200_000).into()));
+        }
+        one.step(Input::HandOver(ReplicaId(successor)));
+        let began = one.now;
+        let asked_after = (2..8).find_map(|slot| {
+            one.now += 200 * MS;
+            one.receive(3, following(own, slot - 1));
+            one.receive(2, following(own, 1));
+            let sent = one.tick();
+            one.receive(3, accepted(own, slot));
+            let asks = sent.contains(&to(&[successor], take_over(own, slot - 1)));
+            asks.then_some(one.now - began)
+        });
+        assert_eq!(asked_after, expected);
+    }
 }
 
 #[test]

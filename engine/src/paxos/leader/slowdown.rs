@@ -2,6 +2,7 @@
 //!
 //! A full link looks the same from every leader, and so does one that has always been narrow. What tells a failure apart is that values
 //! wait for the network, and yet far less is chosen than at a time when they did not. A successor has seen no such time, so it stays.
+//! If clients get more than they did before values began to wait, that counts as if it were chosen: they would take the same room from a successor.
 
 use super::Leader;
 use crate::config::Config;
@@ -20,15 +21,25 @@ const FACTOR: u64 = 2;
 pub struct Slowdown {
     /// Of all values of this leader.
     pub chosen_bytes: u64,
+    /// The values that could have gone to all peers instead of this leader's replies, and the network's last total of those.
+    displaced_bytes: u64,
+    replied_bytes: Option<u64>,
     looked_at: Time,
     period: Period,
     /// The highest rate of a period in which values mostly did not wait.
     pub best_bytes_per_s: u64,
+    /// What replies displaced in each of the last such periods. The latest ones may already have a part of a surge.
+    usual_displaced_bytes_per_s: [u64; PERIODS_MAX],
     episode: Option<Episode>,
 }
 
-/// A time, and the bytes that were chosen by then.
-type Mark = (Time, u64);
+/// The totals at some time.
+#[derive(Clone, Copy, Debug, Default)]
+struct Mark {
+    at: Time,
+    chosen_bytes: u64,
+    displaced_bytes: u64,
+}
 
 #[derive(Clone, Debug, Default)]
 struct Period {
@@ -83,19 +94,31 @@ impl Slowdown {
     pub fn new(now: Time) -> Slowdown {
         Slowdown {
             chosen_bytes: 0,
+            displaced_bytes: 0,
+            replied_bytes: None,
             looked_at: now,
             period: Period {
-                began: (now, 0),
+                began: Mark {
+                    at: now,
+                    ..Mark::default()
+                },
                 ..Period::default()
             },
             best_bytes_per_s: 0,
+            usual_displaced_bytes_per_s: [0; PERIODS_MAX],
             episode: None,
         }
     }
 
+    /// Clients have been sent `bytes` since this replica started.
+    pub fn on_replied(&mut self, bytes: u64, peers: usize) {
+        let before = self.replied_bytes.replace(bytes).unwrap_or(bytes);
+        self.displaced_bytes += bytes.saturating_sub(before) / peers.max(1) as u64;
+    }
+
     /// The time in which this replica was suspended does not lower the rate of its links.
     pub fn on_pause(&mut self, gap_ns: u64) {
-        for (at, _) in self
+        for Mark { at, .. } in self
             .episode
             .iter_mut()
             .flat_map(|episode| &mut episode.ends)
@@ -113,15 +136,22 @@ impl Slowdown {
             self.end_period(now);
         }
         let episode = self.episode.as_ref()?;
-        let bytes_per_s = self.rate_since(now, episode.ends[0]);
+        let (bytes_per_s, displaced) = self.rates_since(now, episode.ends[0]);
+        let usual = self.usual_displaced_bytes_per_s.into_iter().min()?;
+        let carried = bytes_per_s + displaced.saturating_sub(usual);
         // The first value after a standstill is no measure of anything.
-        let has_moved = self.period.began.1 > episode.ends[0].1;
-        let is_low = has_moved && bytes_per_s < self.best_bytes_per_s / FACTOR;
+        let has_moved = self.period.began.chosen_bytes > episode.ends[0].chosen_bytes;
+        let is_low = has_moved && carried < self.best_bytes_per_s / FACTOR;
         (waits && is_low && episode.periods >= PERIODS_MIN).then_some(bytes_per_s)
     }
 
     fn end_period(&mut self, now: Time) {
-        let (ended, end) = (std::mem::take(&mut self.period), (now, self.chosen_bytes));
+        let ended = std::mem::take(&mut self.period);
+        let end = Mark {
+            at: now,
+            chosen_bytes: self.chosen_bytes,
+            displaced_bytes: self.displaced_bytes,
+        };
         self.period.began = end;
         if 2 * ended.waits > LOOKS {
             let episode = self.episode.get_or_insert(Episode {
@@ -133,12 +163,20 @@ impl Slowdown {
             episode.periods = episode.periods.saturating_add(1);
         } else {
             self.episode = None;
-            self.best_bytes_per_s = self.best_bytes_per_s.max(self.rate_since(now, ended.began));
+            let (chosen, displaced) = self.rates_since(now, ended.began);
+            self.best_bytes_per_s = self.best_bytes_per_s.max(chosen);
+            self.usual_displaced_bytes_per_s.rotate_right(1);
+            self.usual_displaced_bytes_per_s[0] = displaced;
         }
     }
 
-    fn rate_since(&self, now: Time, (at, bytes): Mark) -> u64 {
-        ((self.chosen_bytes - bytes) as f64 * 1e9 / now.since(at).max(1) as f64) as u64
+    /// The bytes per second that were chosen, and those that were displaced.
+    fn rates_since(&self, now: Time, mark: Mark) -> (u64, u64) {
+        let rate = |bytes: u64| (bytes as f64 * 1e9 / now.since(mark.at).max(1) as f64) as u64;
+        (
+            rate(self.chosen_bytes - mark.chosen_bytes),
+            rate(self.displaced_bytes - mark.displaced_bytes),
+        )
     }
 }
 
@@ -176,6 +214,22 @@ mod tests {
             ("just over", vec![good, (43, 10, true), (9, 10, false)]),
         ] {
             assert!(!is_noticed(&phases), "{what}");
+        }
+    }
+
+    #[test]
+    fn replies_excuse_the_links_only_as_far_as_they_have_grown() {
+        for (replies, expected) in [([0, 1_000], false), ([0, 600], true), ([5_000; 2], true)] {
+            let (mut slowdown, mut replied) = (Slowdown::new(Time(0)), 1 << 40);
+            let is_noticed = (1..400).any(|look| {
+                let waits = look > 200;
+                // At first, clients only write.
+                replied += replies[usize::from(waits)] * u64::from(look > 50);
+                slowdown.on_replied(replied, 2);
+                slowdown.chosen_bytes += if waits { 100 } else { 1_000 };
+                slowdown.look(Time(look * 30_000_000), waits).is_some()
+            });
+            assert_eq!(is_noticed, expected, "{replies:?}");
         }
     }
 

@@ -27,6 +27,7 @@ struct State {
     /// New clients hear it as well.
     announcement: Bytes,
     accepted: u64,
+    replied_bytes: u64,
 }
 
 struct Client {
@@ -52,10 +53,15 @@ impl TcpGateway {
     /// Queues a frame. No reply may be missing, so a client that does not read has to go.
     pub fn reply(&self, client: ClientId, frame: Bytes) {
         let mut state = self.lock();
+        state.replied_bytes += frame.len() as u64;
         let State { clients, dirty, .. } = &mut *state;
         if let Some(client) = clients.get(&client) {
             client.send(frame, dirty, self.limits.client_queue_bytes_max);
         }
+    }
+
+    pub fn replied_bytes(&self) -> u64 {
+        self.lock().replied_bytes
     }
 
     /// Each client counts as if it were the only one, since there is no limit for all together.

@@ -70,6 +70,15 @@ impl Network for PeerNetwork {
         }
     }
 
+    fn replied_bytes(&self) -> u64 {
+        match self {
+            PeerNetwork::Quic(network) => network.replied_bytes(),
+            PeerNetwork::Tcp { clients, peers } => {
+                clients.replied_bytes() + peers.clients.replied_bytes()
+            }
+        }
+    }
+
     fn expel(&mut self, client: ClientId) {
         match self {
             PeerNetwork::Tcp { peers, .. } if TcpGateway::has(client) => {
