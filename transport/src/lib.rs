@@ -62,6 +62,9 @@ mod raw;
 mod reader;
 mod renewal;
 mod return_times;
+#[cfg(test)]
+#[path = "../tests/common/seccomp.rs"]
+mod seccomp;
 mod seeded;
 mod slow_clients;
 mod socket;

@@ -122,6 +122,8 @@ synod_engine::define_metrics! {
     UDP_SYSTEM_CALLS: Counter, Times;
     /// System calls that sent packets to peers and clients.
     UDP_SENDS: Counter, Times;
+    /// Attempts to send that found the socket full, because the interface carries less than the replica has for it.
+    UDP_SENDS_BLOCKED: Counter, Times;
     /// Packets sent to peers and clients.
     UDP_SENT_PACKETS: Counter, Packets;
     /// Those of them that were copies, sent because a long path loses packets at random.

@@ -50,7 +50,11 @@ impl Offload {
     pub fn send(&self, socket: &UdpSocket, transmit: &Transmit<'_>) -> Outcome {
         let attempt = |transmit: &Transmit<'_>| self.state.try_send(socket.into(), transmit);
         // The first error may be that of an earlier datagram.
-        let Err(error) = attempt(transmit).or_else(|_| attempt(transmit)) else {
+        let again = |error: io::Error| match error.kind() {
+            io::ErrorKind::WouldBlock => Err(error),
+            _ => attempt(transmit),
+        };
+        let Err(error) = attempt(transmit).or_else(again) else {
             return Outcome::Sent;
         };
         match error.raw_os_error() {

@@ -17,8 +17,10 @@ use crate::gso::{GSO_BYTES_MAX, GsoBatches, packets_of};
 use crate::offload::{Offload, Outcome};
 use crate::socket_counters::{SocketCounters, packets_in};
 
-/// The size of the kernel's buffer in each direction. The default of 208 KiB loses packets at full rate.
-pub const SOCKET_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+/// The size of the kernel's buffer for what arrives. The default of 208 KiB loses packets at full rate.
+const RECEIVE_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+/// The same for what leaves. Linux doubles it. If the interface is full, every heartbeat waits behind that much: 17 ms at 1 Gbit/s.
+const SEND_BUFFER_BYTES: usize = 1024 * 1024;
 /// A port that is in use is tried for half a second.
 const BIND_ATTEMPTS: u32 = 100;
 const BIND_AGAIN: Duration = Duration::from_millis(5);
@@ -63,7 +65,10 @@ impl GsoSocket {
         match self.offload.send(&self.sending, transmit) {
             Outcome::Sent => {}
             // The runtime has to see for itself that there is no room, or it would not wait for some.
-            Outcome::NoRoom => self.inner.try_send(transmit)?,
+            Outcome::NoRoom => {
+                self.counters.note_no_room();
+                self.inner.try_send(transmit)?;
+            }
             Outcome::Refused => return Ok(()),
         }
         let packets = packets_in(transmit.contents.len(), transmit.segment_size);
@@ -105,11 +110,11 @@ pub fn buffer_caution() -> Option<String> {
 
 fn open_large(listen: SocketAddr) -> io::Result<Socket> {
     let socket = open(listen)?;
-    socket.set_recv_buffer_size(SOCKET_BUFFER_BYTES)?;
-    socket.set_send_buffer_size(SOCKET_BUFFER_BYTES)?;
+    socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+    socket.set_send_buffer_size(SEND_BUFFER_BYTES)?;
     // Exceeds the system's limits if this process is allowed to (CAP_NET_ADMIN); otherwise they apply.
-    let _ = sockopt::set_socket_recv_buffer_size_force(&socket, SOCKET_BUFFER_BYTES);
-    let _ = sockopt::set_socket_send_buffer_size_force(&socket, SOCKET_BUFFER_BYTES);
+    let _ = sockopt::set_socket_recv_buffer_size_force(&socket, RECEIVE_BUFFER_BYTES);
+    let _ = sockopt::set_socket_send_buffer_size_force(&socket, SEND_BUFFER_BYTES);
     Ok(socket)
 }
 
@@ -132,9 +137,9 @@ fn open(listen: SocketAddr) -> io::Result<Socket> {
 fn small_buffers(socket: &Socket) -> io::Result<Option<String>> {
     let received = socket.recv_buffer_size()? / 2;
     let sent = socket.send_buffer_size()? / 2;
-    Ok((received.min(sent) < SOCKET_BUFFER_BYTES).then(|| {
+    Ok((received < RECEIVE_BUFFER_BYTES || sent < SEND_BUFFER_BYTES).then(|| {
         format!(
-            "the kernel grants UDP buffers of {received} bytes in and {sent} bytes out instead of {SOCKET_BUFFER_BYTES}: \
+            "the kernel grants UDP buffers of {received} bytes in and {sent} bytes out instead of {RECEIVE_BUFFER_BYTES} and {SEND_BUFFER_BYTES}: \
              raise net.core.rmem_max and net.core.wmem_max"
         )
     }))

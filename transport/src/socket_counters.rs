@@ -9,6 +9,7 @@ use crate::metrics;
 pub struct SocketCounters {
     sends: Counter,
     sent_packets: Counter,
+    sends_blocked: Counter,
     receives: Counter,
     received_packets: Counter,
 }
@@ -20,6 +21,11 @@ impl SocketCounters {
         self.sent_packets.add(packets);
     }
 
+    /// The kernel's buffer was too full for a datagram.
+    pub fn note_no_room(&self) {
+        self.sends_blocked.add(1);
+    }
+
     /// So many packets were received at once.
     pub fn note_received(&self, packets: u64) {
         self.receives.add(1);
@@ -28,6 +34,7 @@ impl SocketCounters {
 
     pub fn report_metrics(&self, report: &mut Report<'_>) {
         report(metrics::UDP_SENDS, self.sends.get());
+        report(metrics::UDP_SENDS_BLOCKED, self.sends_blocked.get());
         report(metrics::UDP_SENT_PACKETS, self.sent_packets.get());
         report(metrics::UDP_RECEIVES, self.receives.get());
         report(metrics::UDP_RECEIVED_PACKETS, self.received_packets.get());

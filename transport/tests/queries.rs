@@ -13,6 +13,7 @@ use synod_engine::{Config, Recovery, ReplicaId, Time};
 use synod_transport::client::Arrived;
 use synod_transport::{Client, ClientError};
 
+use crate::common::seccomp::fail_calls;
 use crate::common::{Cluster, Inbox, QuicNetwork, guard};
 
 async fn serve((network, mut inbox): (QuicNetwork, Inbox)) {
@@ -112,4 +113,28 @@ async fn who_reaches_nobody_hears_why_at_the_deadline() {
         panic!("{error:?}");
     };
     assert!(detail.starts_with("replica 1 at 127.0.0.1:"), "{detail}");
+}
+
+#[tokio::test]
+async fn a_client_that_cannot_receive_still_keeps_its_deadlines() {
+    let replica = tokio::net::UdpSocket::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let mut config = Cluster::new(1).client(1);
+    config.replicas[0].1 = replica.local_addr().expect("bound").into();
+    config.deadline = Duration::from_millis(300);
+    fail_calls(&[libc::SYS_recvmmsg], libc::ENOMEM);
+    let client = Client::observe(config).expect("a client");
+    let answer = async {
+        let (_, from) = replica.recv_from(&mut [0]).await.expect("a call");
+        replica.send_to(b"?", from).await.expect("sent");
+    };
+    let (error, ()) = tokio::join!(
+        guard("an error", client.query(get(b"k"))),
+        guard("a call", answer)
+    );
+    assert!(
+        matches!(error, Err(ClientError::Unanswered { .. })),
+        "{error:?}"
+    );
 }

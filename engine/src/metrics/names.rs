@@ -113,7 +113,7 @@ crate::define_metrics! {
     ACCEPTS_BY_REFERENCE: Counter, Messages;
     /// Messages that were dropped because they named a value that this replica does not have.
     REFERENCES_UNKNOWN: Counter, Messages;
-    /// Times that a batch waited as long as it may for the rest of a burst of requests.
+    /// Times that a batch waited as long as it may for further requests.
     GATHER_TIMEOUTS: Counter, Times;
     /// Times that withheld values were sent on their own, because one was overdue or no other one followed.
     THRIFT_TIMEOUTS: Counter, Times;

@@ -1,7 +1,6 @@
 //! The task that drives all connections of a process to replicas: it sends what any number of clients have to say with a
 //! few system calls, and wakes those whose replies have come.
 
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,7 +20,7 @@ const TURN_BYTES_MAX: usize = 4 * 1024 * 1024;
 const GATHERED_TURNS: usize = 4;
 /// So many bytes of one connection do not wait for those of the others, so that the replica opens them while the next ones are sealed.
 const PROMPT_BYTES_MIN: usize = 16 << 10;
-/// When to try again after a socket had no room. It usually has within this time.
+/// When to try again after a socket had no room, unless the kernel tells of room sooner.
 const BLOCKED_WAIT: Duration = Duration::from_millis(1);
 /// Between two spare connections that this process begins. They are not urgent, and replicas have better things to do when
 /// hundreds of clients come back at once: fifty handshakes a second took a sixth of a core.
@@ -78,10 +77,7 @@ impl Turning {
         tokio::pin!(timer);
         let orders = Arc::clone(&self.orders);
         loop {
-            if let Err(error) = self.turn() {
-                tracing::warn!("the connections of this client have failed: {error}");
-                return;
-            }
+            self.turn();
             if self.taken.is_over && self.lines.is_empty() {
                 return;
             }
@@ -99,7 +95,7 @@ impl Turning {
             }
             tokio::select! {
                 () = orders.news.notified() => {}
-                () = self.sockets.readable() => {}
+                () = self.sockets.ready() => {}
                 () = &mut timer, if deadline.is_some() => {}
             }
         }
@@ -107,7 +103,7 @@ impl Turning {
 
     /// Sends what was ordered, and then takes in what has arrived. Orders mostly come from the users that the last turn has woken,
     /// whose connections are still in the cache of the CPU.
-    fn turn(&mut self) -> io::Result<()> {
+    fn turn(&mut self) {
         let (now, mut bytes) = (Instant::now(), 0);
         self.lines.begin(now);
         self.lines.packets_max = self.sockets.packets_max();
@@ -125,12 +121,11 @@ impl Turning {
         self.send(&mut bytes);
         if !self.lines.has_unread() {
             let take = |socket, received| self.lines.receive(socket, received);
-            self.sockets.receive(TURN_BYTES_MAX, take)?;
+            self.sockets.receive(TURN_BYTES_MAX, take);
         }
         self.take_refusals();
         self.lines.process();
         self.send(&mut bytes);
-        Ok(())
     }
 
     fn take_refusals(&mut self) {

@@ -20,6 +20,7 @@ use super::orders::{Callee, Orders};
 use crate::driver::received::Received;
 use crate::driver::socket::DatagramSocket;
 use crate::lookup::Family;
+use crate::rate_limited_log::RateLimitedLog;
 use crate::{MTU_MIN, TransportError};
 
 /// A port that was taken more recently than this counts as another one, so that hundreds of clients that miss a replica
@@ -36,6 +37,7 @@ pub struct Sockets {
     /// The last turn left datagrams in a socket.
     is_unread: bool,
     orders: Arc<Orders>,
+    log: RateLimitedLog,
 }
 
 struct Socket {
@@ -86,6 +88,7 @@ impl Sockets {
             own: HashMap::new(),
             is_unread: false,
             orders: Arc::clone(orders),
+            log: RateLimitedLog::rare(),
         };
         sockets.v4 = v4.map(|v4| sockets.add(v4));
         sockets.v6 = v6.map(|v6| sockets.add(v6));
@@ -162,11 +165,7 @@ impl Sockets {
     }
 
     /// Passes what has arrived to `take`, with the number of its socket, until that of each exceeds `bytes_max`.
-    pub fn receive(
-        &mut self,
-        bytes_max: usize,
-        mut take: impl FnMut(usize, Received),
-    ) -> io::Result<()> {
+    pub fn receive(&mut self, bytes_max: usize, mut take: impl FnMut(usize, Received)) {
         self.is_unread = false;
         for (at, socket) in self.all.iter_mut().enumerate() {
             let Some(Socket {
@@ -178,17 +177,18 @@ impl Sockets {
                 continue;
             };
             let received = readiness.try_io(Interest::READABLE, |_| {
-                let more = datagrams.receive(bytes_max, |received| take(at, received))?;
+                let more = datagrams.receive(bytes_max, |received| take(at, received));
+                // The task has to go on, or commands would not even time out. If the error lasts, the next call takes another socket.
+                let more = more.unwrap_or_else(|error| {
+                    self.log
+                        .warn(format!("this client cannot receive: {error}"));
+                    false
+                });
                 // What comes from now on makes the socket readable again.
                 more.then_some(()).ok_or(io::ErrorKind::WouldBlock.into())
             });
-            match received {
-                Ok(()) => self.is_unread = true,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error),
-            }
+            self.is_unread |= received.is_ok();
         }
-        Ok(())
     }
 
     /// Whether [`Sockets::receive`] has left something.
@@ -210,10 +210,14 @@ impl Sockets {
         refused
     }
 
-    /// Waits until something has arrived.
-    pub async fn readable(&mut self) {
+    /// Waits until something has arrived, or a full socket is half empty.
+    pub async fn ready(&mut self) {
+        let full = self.each().find(|socket| socket.is_blocked());
+        // If it can't be watched, the timer of the caller ends the wait.
+        let full = full.and_then(|socket| watched(socket, Interest::WRITABLE).ok());
         std::future::poll_fn(move |context| {
-            let mut ready = Poll::Pending;
+            let room = full.as_ref().map(|full| full.poll_write_ready(context));
+            let mut ready = room.map_or(Poll::Pending, |room| room.map(drop));
             for socket in self.all.iter_mut().flatten() {
                 if socket.readiness.poll_read_ready(context).is_ready() {
                     ready = Poll::Ready(());
@@ -265,12 +269,7 @@ fn bind(v4: bool, orders: &Arc<Orders>) -> Result<Socket, TransportError> {
     let refused = |source| TransportError::Bind { address, source };
     let datagrams = DatagramSocket::bind(address, true, Arc::default()).map_err(refused)?;
     // A socket of the runtime would also be watched for room, and the kernel tells of that after every datagram.
-    #[allow(
-        deprecated,
-        reason = "the replacement is `unsafe`, and a socket never gives up its descriptor"
-    )]
-    let watched = |socket| AsyncFd::with_interest(socket, Interest::READABLE | Interest::ERROR);
-    let readiness = datagrams.try_clone().and_then(watched);
+    let readiness = watched(&datagrams, Interest::READABLE | Interest::ERROR);
     let readiness = Arc::new(readiness.map_err(refused)?);
     let has_reports = Arc::new(AtomicBool::new(false));
     let watching = watch(
@@ -284,6 +283,14 @@ fn bind(v4: bool, orders: &Arc<Orders>) -> Result<Socket, TransportError> {
         has_reports,
         watching: tokio::spawn(watching).abort_handle(),
     })
+}
+
+#[allow(
+    deprecated,
+    reason = "the replacement is `unsafe`, and a socket never gives up its descriptor"
+)]
+fn watched(socket: &DatagramSocket, interest: Interest) -> io::Result<AsyncFd<UdpSocket>> {
+    AsyncFd::with_interest(socket.try_clone()?, interest)
 }
 
 /// Wakes the driving task when the kernel reports something. That is rare, so it has a task of its own.

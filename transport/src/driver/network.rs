@@ -28,7 +28,7 @@ use crate::{Address, TransportConfig, TransportError, members};
 const CLOSE_WAIT: Duration = Duration::from_millis(300);
 /// Bytes received or sent in one turn. More would delay heartbeats.
 const TURN_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// When to try again after the socket had no room. It usually has within this time.
+/// When to try again after the socket had no room. The kernel only wakes a sender once half of the buffer is free, which takes long on a slow interface.
 const BLOCKED_WAIT: Duration = Duration::from_millis(1);
 /// The interval between looks at a lookup that is under way.
 const LOOKUP_EVERY: Duration = Duration::from_millis(10);
@@ -200,7 +200,7 @@ impl DirectNetwork {
     pub fn send_all(&mut self) {
         self.transmit_all();
         self.endpoint.answer_callers();
-        if self.endpoint.has_output() {
+        if self.endpoint.has_output() && !self.socket.is_blocked() {
             self.transmit_all();
         }
     }
@@ -219,7 +219,9 @@ impl DirectNetwork {
             bytes += transmit.size;
             self.socket.post(transmit, buffer, packets_max);
         }
-        self.socket.flush();
+        if !self.socket.is_blocked() {
+            self.socket.flush();
+        }
     }
 
     /// Tells peers and clients the reason and gives them a moment to receive it.
@@ -309,6 +311,10 @@ impl Network for DirectNetwork {
 
     fn unsent_bytes(&self, peer: ReplicaId) -> usize {
         self.endpoint.unsent_bytes(peer).unwrap_or(0)
+    }
+
+    fn replied_bytes(&self) -> u64 {
+        self.counters.client_sent.bytes.get()
     }
 
     fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {

@@ -28,6 +28,9 @@ pub const TRAIN_BYTES_MAX: usize = 64 * 1024;
 pub const TRAINS: usize = 16;
 /// A datagram, and a call that receives, count as at least so many bytes towards a limit. Empty ones take time as well.
 const DATAGRAM_BYTES_MIN: usize = 1_200;
+/// So many batches bypass the ring after the socket was full. A ring tries each train by itself, so one could take the room that the one
+/// before it has just missed, and QUIC would take that one for lost.
+const ORDERED_BATCHES: u16 = 10_000;
 /// The number of events that may end a sleep, beside datagrams.
 pub const EVENTS: usize = 2;
 
@@ -41,6 +44,8 @@ pub struct DatagramSocket {
     batches: BatchRoom,
     /// There was no room for what waits to be sent.
     is_blocked: bool,
+    /// How many of the [`ORDERED_BATCHES`] remain.
+    ordered_batches: u16,
     /// System calls beside those of a ring.
     plain_calls: u64,
     counters: Arc<SocketCounters>,
@@ -88,6 +93,7 @@ impl DatagramSocket {
             trains: Trains::default(),
             batches: BatchRoom::default(),
             is_blocked: false,
+            ordered_batches: 0,
             plain_calls: 0,
             counters,
         })
@@ -175,6 +181,8 @@ impl DatagramSocket {
                 self.has_reports = true;
                 Ok(true)
             }
+            // Tools such as `ss --kill` cause this, and the socket still works.
+            Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => Ok(true),
             more => more,
         }
     }
@@ -190,8 +198,8 @@ impl DatagramSocket {
         }
     }
 
-    /// Sleeps until something has arrived, an event is readable, or `wait` has passed. It may end earlier. Each place must
-    /// have the same event whenever it has one.
+    /// Sleeps until something has arrived, an event is readable, a full socket is half empty, or `wait` has passed. It may end earlier.
+    /// Each place must have the same event whenever it has one.
     pub fn sleep(
         &mut self,
         wait: Duration,
@@ -200,6 +208,9 @@ impl DatagramSocket {
         if let Calls::Ring(ring) = &mut self.calls {
             // A ring does not tell of a report that a send has met. A send that finds no room only might have met one.
             let has_reports = self.has_reports && !self.is_blocked;
+            if self.is_blocked {
+                ring.watch_for_room();
+            }
             let by_events = ring.sleep(if has_reports { Duration::ZERO } else { wait }, events)?;
             return Ok(Woken {
                 by_datagrams: has_reports || ring.has_arrived(),
@@ -210,6 +221,9 @@ impl DatagramSocket {
         let socket = self.socket.as_fd();
         let mut sources =
             [socket; 1 + EVENTS].map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+        if self.is_blocked {
+            sources[0] = PollFd::from_borrowed_fd(socket, PollFlags::IN | PollFlags::OUT);
+        }
         let mut count = 1;
         for event in events.into_iter().flatten() {
             sources[count] = PollFd::from_borrowed_fd(event, PollFlags::IN);
@@ -273,11 +287,11 @@ impl DatagramSocket {
         let trains = self.trains.first();
         let batch = self.batches.batch(trains);
         let mut gone = match &mut self.calls {
-            Calls::Plain(_) => {
+            Calls::Ring(ring) if self.ordered_batches == 0 => ring.send(&batch),
+            Calls::Ring(_) | Calls::Plain(_) => {
                 self.plain_calls += 1;
                 batch.send(self.socket.as_fd())
             }
-            Calls::Ring(ring) => ring.send(&batch),
         };
         let mut packets = 0;
         for (nth, train) in trains.iter().enumerate() {
@@ -294,6 +308,11 @@ impl DatagramSocket {
             self.counters.note_sent(packets);
         }
         self.trains.remove(gone);
+        self.ordered_batches = self.ordered_batches.saturating_sub(1);
+        if self.is_blocked {
+            self.counters.note_no_room();
+            self.ordered_batches = ORDERED_BATCHES;
+        }
     }
 
     /// Whether something waits for room.

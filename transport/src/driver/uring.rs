@@ -35,7 +35,8 @@ const CANCEL_WAIT: Duration = Duration::from_millis(10);
 /// The user data of requests. Trains have their number in the batch.
 const RECEIVE: u64 = BATCH_MAX as u64;
 const CANCEL: u64 = RECEIVE + 1;
-const FIRST_EVENT: u64 = CANCEL + 1;
+const ROOM: u64 = CANCEL + 1;
+const FIRST_EVENT: u64 = ROOM + 1;
 
 pub struct Ring {
     ring: IoUring,
@@ -47,6 +48,8 @@ pub struct Ring {
     /// Completions of that request: the buffer and its bytes, or why it has ended. There is at most one for each buffer.
     arrived: VecDeque<io::Result<(u16, usize)>>,
     events: [Event; EVENTS],
+    /// Whether the socket has room to send.
+    room: Event,
     /// Of the current batch: the trains without a completion, and those that have left.
     sending: usize,
     sent: Sent,
@@ -61,7 +64,7 @@ enum Event {
     #[default]
     Unwatched,
     Watched,
-    Readable,
+    Ready,
 }
 
 impl Ring {
@@ -85,6 +88,7 @@ impl Ring {
             is_receiving: false,
             arrived: VecDeque::new(),
             events: Default::default(),
+            room: Event::Unwatched,
             sending: 0,
             sent: 0,
             system_calls: 0,
@@ -141,6 +145,15 @@ impl Ring {
         self.sent
     }
 
+    /// The next sleep also ends when the socket has room to send.
+    pub fn watch_for_room(&mut self) {
+        if std::mem::replace(&mut self.room, Event::Watched) != Event::Watched {
+            let watch = opcode::PollAdd::new(Fd(self.socket.as_raw_fd()), libc::POLLOUT as u32);
+            // SAFETY: it refers to no memory.
+            unsafe { self.push(&watch.build().user_data(ROOM)) };
+        }
+    }
+
     /// Sleeps until something has arrived, an event is readable, or `wait` has passed. Returns which events are, or were,
     /// readable. Each place must have the same event whenever it has one.
     pub fn sleep(
@@ -157,18 +170,21 @@ impl Ring {
                 self.events[nth] = Event::Watched;
             }
         }
-        let has_news = !self.arrived.is_empty() || self.events.contains(&Event::Readable);
+        let has_news = !self.arrived.is_empty() || self.events.contains(&Event::Ready);
         if self.arrived.is_empty() {
             self.listen();
         }
-        let waits = !has_news && !wait.is_zero();
+        let waits = !has_news && self.room != Event::Ready && !wait.is_zero();
         // What has arrived does not wait for a call that only watches an event. The next call takes that request along.
         let submits = self.arrived.is_empty() && !self.ring.submission().is_empty();
         if waits || submits || self.ring.submission().taskrun() {
             self.enter(usize::from(waits), Some(wait))?;
         }
+        if self.room == Event::Ready {
+            self.room = Event::Unwatched;
+        }
         Ok(self.events.each_mut().map(|event| {
-            let is_readable = *event == Event::Readable;
+            let is_readable = *event == Event::Ready;
             if is_readable {
                 *event = Event::Unwatched;
             }
@@ -236,11 +252,12 @@ impl Ring {
                     self.arrived.push_back(arrived);
                 }
                 CANCEL => {}
+                ROOM => self.room = Event::Ready,
                 nth @ ..RECEIVE => {
                     self.sending -= 1;
                     self.sent |= Sent::from(result >= 0) << nth;
                 }
-                event => self.events[(event - FIRST_EVENT) as usize] = Event::Readable,
+                event => self.events[(event - FIRST_EVENT) as usize] = Event::Ready,
             }
         }
     }

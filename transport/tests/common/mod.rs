@@ -2,6 +2,7 @@
 #![allow(dead_code, unused_imports)] // Each test file uses a part.
 
 mod network;
+pub mod seccomp;
 
 use std::net::{SocketAddr, UdpSocket};
 use std::ops::Range;

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::time::Instant;
 
 use rustix::event::{EventfdFlags, eventfd};
-use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
 
 use super::*;
 use crate::driver::batch::BATCH_MAX;
 use crate::metrics;
+use crate::seccomp::fail_calls;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -178,14 +178,7 @@ fn so_it_does_over_ipv6() {
 /// As in many containers.
 #[test]
 fn a_socket_works_as_before_if_the_kernel_refuses_io_uring() {
-    let filter = SeccompFilter::new(
-        [(libc::SYS_io_uring_setup, vec![])].into(),
-        SeccompAction::Allow,
-        SeccompAction::Errno(libc::EPERM as u32),
-        std::env::consts::ARCH.try_into().expect("it is known"),
-    );
-    let program: BpfProgram = filter.expect("a filter").try_into().expect("a program");
-    seccompiler::apply_filter(&program).expect("the kernel has seccomp");
+    fail_calls(&[libc::SYS_io_uring_setup], libc::EPERM);
     let refused = || {
         let mut socket = plain("127.0.0.1:0");
         socket.use_ring().expect_err("it is refused");
@@ -397,4 +390,38 @@ fn a_datagram_does_not_wait_for_a_call_that_only_watches_an_event() {
     assert_eq!(socket.system_calls(), before);
     socket.receive(1, drop).expect("it has arrived");
     assert!(socket.sleep(PATIENCE, events).expect("it wakes").by_events[0]);
+}
+
+#[test]
+fn room_in_a_full_socket_ends_a_sleep_and_what_waited_leaves_in_order() {
+    for has_ring in [false, true] {
+        let (mut socket, client) = (plain("127.0.0.1:0"), listener());
+        let address = client.local_addr().expect("bound");
+        // The loopback interface never holds anything back, so another thread pretends that it does.
+        let filling = std::thread::spawn(move || {
+            fail_calls(&[libc::SYS_sendmsg, libc::SYS_sendmmsg], libc::EAGAIN);
+            send(&mut socket, to(address, 1), &[0]);
+            if has_ring && let Err(error) = socket.use_ring() {
+                eprintln!("not tested with io_uring: {error}");
+            }
+            send(&mut socket, to(address, 2), &[0; 2]);
+            socket
+        });
+        let (mut socket, began) = (filling.join().expect("it is sound"), Instant::now());
+        assert!(socket.is_blocked(), "the ring has sent something");
+        for _ in 0..3 {
+            socket.sleep(PATIENCE, [None; EVENTS]).expect("it sleeps");
+            assert!(began.elapsed() < PATIENCE, "nothing has woken it");
+        }
+        socket.flush();
+        let lengths = [(); 2].map(|()| client.recv(&mut [0; 9]).expect("it arrives"));
+        assert_eq!(lengths, [1, 2]);
+    }
+}
+
+#[test]
+fn a_socket_that_a_tool_has_aborted_has_not_failed() {
+    let mut socket = plain("127.0.0.1:0");
+    fail_calls(&[libc::SYS_recvmmsg], libc::ECONNABORTED);
+    socket.receive(10_000, drop).expect("it goes on");
 }
