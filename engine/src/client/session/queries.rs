@@ -178,6 +178,12 @@ impl Session {
                     self.wishes_others = true;
                     self.routing.trust_all();
                 }
+                // It would have counted as silent, but for what it has sent to other sessions.
+                let patience_ns = self.queries.runs().patience_ns(self.config.retry_after_ns);
+                let since = self.queries.waiting_since();
+                if since.is_some_and(|since| now.since(since) >= patience_ns) {
+                    self.routing.doubt(from);
+                }
                 self.ask_next(now);
                 self.queries.on_busy(now, unanswered.first, NOT_CURRENT_NS);
             }

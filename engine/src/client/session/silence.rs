@@ -42,7 +42,7 @@ impl Session {
             && leader == self.routing.reachable()
             && !matches!(self.phase, Phase::Opening { .. } | Phase::Closing { .. })
             && !self.attaching
-            && !self.queries.are_overtaken()
+            && (self.config.reads.is_for_any_replica() || !self.queries.are_overtaken())
     }
 
     /// When silence has to be handled next.

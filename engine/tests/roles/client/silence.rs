@@ -113,3 +113,37 @@ fn queries_stay_with_a_replica_while_bytes_come_from_it_but_not_for_ever() {
         assert_eq!(left_at, Some(expected_ms));
     }
 }
+
+#[test]
+fn a_follower_that_takes_long_to_refuse_is_avoided_like_a_silent_one() {
+    for (refused_ms, expected) in [(600, [1]), (100, [2])] {
+        let mut client = reading_with(config(ReadMode::Follower));
+        let refusal = ServerMessage::Unanswered(Unanswered {
+            token: TOKEN,
+            first: CommandNumber(1),
+            reason: Reason::NotCurrent,
+        });
+        let (now, later) = (Time(refused_ms * MS), Time((refused_ms + 100) * MS));
+        client.on_message(now, ReplicaId(2), refusal);
+        client.on_message(later, ReplicaId(1), leads(1, 1));
+        assert_eq!(sent(&mut client, later), expected);
+    }
+}
+
+#[test]
+fn a_query_that_a_follower_has_dropped_says_nothing_about_the_leader() {
+    let mut client = opened(SessionConfig {
+        resend_delay_ns: 1_800 * MS,
+        ..config(ReadMode::Stale)
+    });
+    client.on_connected(Time(0), ReplicaId(2));
+    client.submit(Time(0), ONE, 1).unwrap();
+    assert_eq!(sent(&mut client, Time(0)), [1]);
+    for _ in 0..2 {
+        client.query(Time(400 * MS), ONE, 1).unwrap();
+        assert_eq!(sent(&mut client, Time(400 * MS)), [2]);
+    }
+    client.on_message(Time(400 * MS), ReplicaId(2), answer(2));
+    client.tick(Time(500 * MS));
+    assert_eq!(client.counters().retries, 0);
+}
