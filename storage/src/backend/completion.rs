@@ -26,6 +26,10 @@ impl Completion {
             return match error {
                 error if is_full(&error) => Completion::Full,
                 error if is_transient(&error) => Completion::Transient(error),
+                // Nothing here cancels a write. The kernel does if it can't start a thread for it.
+                error if result == -libc::ECANCELED => Completion::Transient(io::Error::other(
+                    format!("{error}; io_uring may lack a thread (`ulimit -u`, pids.max)"),
+                )),
                 error => Completion::Failed(error),
             };
         };
@@ -65,13 +69,19 @@ mod tests {
         assert_eq!(kind(512, 8192), "transient");
         assert_eq!(kind(0, 8192), "transient");
         assert_eq!(kind(8193, 8192), "failed");
-        for code in [libc::EINTR, libc::EAGAIN, libc::EBUSY, libc::ENOMEM] {
+        for code in [
+            libc::EINTR,
+            libc::EAGAIN,
+            libc::EBUSY,
+            libc::ENOMEM,
+            libc::ECANCELED,
+        ] {
             assert_eq!(kind(-code, 8192), "transient");
         }
         for code in [libc::ENOSPC, libc::EDQUOT] {
             assert_eq!(kind(-code, 8192), "full");
         }
-        for code in [libc::EIO, libc::EFBIG, libc::EROFS, libc::ECANCELED] {
+        for code in [libc::EIO, libc::EFBIG, libc::EROFS] {
             assert_eq!(kind(-code, 8192), "failed");
         }
         assert_eq!(kind(i32::MIN, 8192), "failed");
