@@ -28,6 +28,7 @@ pub struct Batcher {
     /// How many batches have to leave before the round of the turns ends.
     round_batches: usize,
     bytes: usize,
+    new_entries: usize,
     /// About the size of the longest of the last batches. The next one starts with half as much room again, so that it is not
     /// moved as it grows: long and short ones often take turns.
     recent_bytes: usize,
@@ -44,6 +45,7 @@ impl Batcher {
             turns: Turns::default(),
             round_batches: 0,
             bytes: 0,
+            new_entries: 0,
             recent_bytes: 0,
         }
     }
@@ -56,6 +58,11 @@ impl Batcher {
     /// The least that the next batch has. What waits for the turn of its session does not count.
     pub fn next_bytes(&self) -> usize {
         self.closed.front().map_or(self.open.len(), Bytes::len)
+    }
+
+    /// How many entries have come since a batch was last taken.
+    pub fn new_entries(&self) -> usize {
+        self.new_entries
     }
 
     /// Whether as much is waiting as a batch should have.
@@ -73,6 +80,7 @@ impl Batcher {
     pub fn push(&mut self, entry: &Entry) -> bool {
         let length = entry.encoded_bytes();
         assert!(length <= self.batch_bytes_max, "an entry of {length} bytes");
+        self.new_entries += 1;
         if let Some(deferred) = self.turns.defer(entry) {
             self.bytes += deferred;
             return true;
@@ -140,6 +148,7 @@ impl Batcher {
         }
         let value = self.closed.pop_front().expect("something is waiting");
         self.bytes -= value.len();
+        self.new_entries = 0;
         let faded = self.recent_bytes - self.recent_bytes / 16;
         self.recent_bytes = value.len().max(faded);
         self.turns.end_batch();

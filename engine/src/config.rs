@@ -53,7 +53,7 @@ pub struct Timers {
     /// The minimum interval between slots while others are in flight. With a commit latency of `l`, up to `l / pace`
     /// slots are in flight: the minimum of two on a LAN, the whole window on a WAN.
     pub slot_pace_ns: u64,
-    /// A batch waits at most this long for the rest of a burst of requests; see [`crate::paxos::gathering`].
+    /// A batch waits at most this long for the rest of a burst of requests, and three times as long in a stream of them; see [`crate::paxos::gathering`].
     pub gather_ns: u64,
     /// A batch that is not full leaves no sooner than this after the one before it; see [`crate::paxos::linger`].
     pub linger_ns: u64,

@@ -3,7 +3,11 @@
 //! Requests come in bursts, because clients are answered together. The first packet of a burst wakes the leader, and would get a slot
 //! of its own, with its syncs and packets. The leader guesses from what it has had lately that more is coming. Since that is only a guess,
 //! the wait is short beside the time that a slot takes anyway.
+//!
+//! Requests that come while values are in flight form a stream, of which something is always missing. It would get as many slots as disks and
+//! processors can make. So its short batches are also kept apart. See docs/decisions/74-spacing.md.
 
+use crate::batch::Batcher;
 use crate::config::Timers;
 use crate::flow::LONG_VALUE_BYTES;
 use crate::ids::Time;
@@ -12,6 +16,13 @@ use crate::ids::Time;
 const MISSING_BYTES_MIN: usize = 8 << 10;
 /// A batch waits for at most this part of the time that a slot usually takes.
 const WAIT_PART: u64 = 4;
+/// The batches of a stream are as far apart as so many slots take, but no farther than so many of the longest waits.
+const SPACING_SLOTS: u64 = 2;
+const SPACING_WAITS_MAX: u64 = 3;
+/// More requests than this cost about as much as their slot does, so there is little to save.
+const SPACED_ENTRIES_MAX: usize = 32;
+/// The load counts as a stream for so many slots after a batch has begun while a value was in flight. A lone client never does.
+const STREAM_SLOTS: u8 = 16;
 /// Each time that a value is chosen, this part of the past is forgotten.
 const FADING: u64 = 64;
 
@@ -19,12 +30,17 @@ const FADING: u64 = 64;
 #[derive(Clone, Debug)]
 pub struct Gathering {
     wait_max_ns: u64,
+    spacing_max_ns: u64,
     /// How long a batch may wait at present.
     wait_ns: u64,
     /// The most that has lately been waiting or in flight. For a closed loop, that is all that it has.
     expected_bytes: usize,
     /// Since when the intake has not been empty.
     began_at: Option<Time>,
+    /// How many of the [`STREAM_SLOTS`] remain.
+    stream_slots: u8,
+    /// The time of the last proposal.
+    proposed_at: Time,
     /// Present while a batch waits for the rest of its burst, and for nothing else.
     deadline: Option<Time>,
 }
@@ -32,11 +48,15 @@ pub struct Gathering {
 impl Gathering {
     /// No batch waits for longer than a heartbeat, or commands would seem to be lost.
     pub fn new(timers: &Timers) -> Gathering {
+        let wait_max_ns = timers.gather_ns.min(timers.heartbeat_ns);
         Gathering {
-            wait_max_ns: timers.gather_ns.min(timers.heartbeat_ns),
+            wait_max_ns,
+            spacing_max_ns: (SPACING_WAITS_MAX * wait_max_ns).min(timers.heartbeat_ns),
             wait_ns: 0,
             expected_bytes: 0,
             began_at: None,
+            stream_slots: 0,
+            proposed_at: Time(0),
             deadline: None,
         }
     }
@@ -45,17 +65,34 @@ impl Gathering {
     /// [`Gathering::lets_go`] is asked again, because a batch that lacks room must not wake the leader.
     pub fn observe(&mut self, now: Time, bytes: usize, in_flight_bytes: usize) -> bool {
         self.expected_bytes = self.expected_bytes.max(in_flight_bytes + bytes);
+        if self.began_at.is_none() && bytes > 0 && in_flight_bytes > 0 {
+            self.stream_slots = STREAM_SLOTS;
+        }
         self.began_at = (bytes > 0).then(|| self.began_at.unwrap_or(now));
         self.deadline.take().is_some_and(|deadline| deadline <= now)
     }
 
-    /// Whether a batch of so many bytes, which has room in the window, is proposed now. Time that it has waited for room counts.
-    pub fn lets_go(&mut self, now: Time, bytes: usize, in_flight_bytes: usize) -> bool {
+    /// Whether the next batch, which has room in the window, is proposed now. Time that it has waited for room counts.
+    pub fn lets_go(&mut self, now: Time, batcher: &Batcher, in_flight_bytes: usize) -> bool {
+        let bytes = batcher.bytes();
         let missing_bytes = self.expected_bytes.saturating_sub(in_flight_bytes + bytes);
         let is_worth_it = missing_bytes >= MISSING_BYTES_MIN && bytes < LONG_VALUE_BYTES;
-        let until = self.began_at.map(|at| at.plus(self.wait_ns));
+        let spaced_at = self.proposed_at.plus(self.spacing_ns(batcher));
+        let until = self.began_at.map(|at| at.plus(self.wait_ns).max(spaced_at));
         self.deadline = until.filter(|until| is_worth_it && now < *until);
         self.deadline.is_none()
+    }
+
+    fn spacing_ns(&self, batcher: &Batcher) -> u64 {
+        if self.stream_slots == 0 || batcher.new_entries() > SPACED_ENTRIES_MAX {
+            return 0;
+        }
+        (SPACING_SLOTS * WAIT_PART * self.wait_ns).min(self.spacing_max_ns)
+    }
+
+    pub fn on_proposed(&mut self, now: Time) {
+        self.proposed_at = now;
+        self.stream_slots = self.stream_slots.saturating_sub(1);
     }
 
     /// A value was chosen after `took_ns`.

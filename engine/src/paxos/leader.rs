@@ -189,8 +189,8 @@ impl Leader {
         if self.handover.is_none() && !self.throttle.lets_go(now, config) {
             return false;
         }
-        let (bytes, is_full) = (batcher.bytes(), batcher.is_full());
-        let has_gathered = is_full || self.gathering.lets_go(now, bytes, self.in_flight_bytes);
+        let is_full = batcher.is_full();
+        let has_gathered = is_full || self.gathering.lets_go(now, batcher, self.in_flight_bytes);
         has_gathered && self.linger.lets_go(now, config.timers.linger_ns, is_full)
     }
 
@@ -278,6 +278,7 @@ impl Leader {
             proposed_at: now,
         });
         self.in_flight_bytes += bytes;
+        self.gathering.on_proposed(now);
         self.throttle.on_proposed(now, bytes, config);
         if let Some(thrift) = &mut self.thrift {
             thrift.on_proposed(now, slot, bytes);

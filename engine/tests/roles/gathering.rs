@@ -71,6 +71,16 @@ impl Load {
         }
     }
 
+    /// Sends a short request, and returns after how many tens of microseconds it is proposed.
+    fn delay_of_short(&mut self, client: u64) -> u64 {
+        assert_eq!(self.send(client, 10), 0);
+        let wait_ns = self.wait_ns();
+        self.one.now += wait_ns;
+        self.one.tick();
+        assert_eq!(self.one.replica.intake_bytes(), 0);
+        wait_ns.div_ceil(10 * US)
+    }
+
     fn wait_ns(&self) -> u64 {
         self.one.replica.deadline().0 - self.one.now
     }
@@ -144,12 +154,40 @@ fn clients_that_have_left_are_forgotten() {
 fn a_batch_that_has_waited_for_room_does_not_wait_again() {
     let mut load = Load::steady(BYTES, 400 * US);
     for client in [1, 2] {
-        assert_eq!(load.send(client, 10), 0);
-        load.one.now += load.wait_ns();
-        load.one.tick();
+        load.delay_of_short(client);
     }
     assert_eq!(load.send(3, 10), 0);
-    assert!(load.wait_ns() > 250 * US, "it waits for room");
+    assert!(load.wait_ns() > 750 * US, "it waits for room");
+    load.took_ns = 750 * US;
     load.choose();
     assert_eq!(load.one.replica.intake_bytes(), 0);
+}
+
+#[test]
+fn the_batches_of_a_stream_are_two_slots_apart_and_no_farther_than_the_limit() {
+    // The second request comes 10 µs after the first one has left.
+    for (took_us, expected) in [(200, [5, 39]), (2_000, [25, 74])] {
+        let mut load = Load::steady(BYTES, took_us * US);
+        assert_eq!([1, 2].map(|client| load.delay_of_short(client)), expected);
+    }
+}
+
+#[test]
+fn a_client_that_is_left_alone_is_soon_no_longer_taken_for_a_stream() {
+    let mut load = Load::steady(BYTES, 200 * US);
+    load.delay_of_short(1);
+    load.delay_of_short(2);
+    let delays = [(); 20].map(|()| {
+        load.choose();
+        load.delay_of_short(1)
+    });
+    assert_eq!((delays[14], delays[15]), (19, 5));
+}
+
+#[test]
+fn a_batch_of_many_requests_is_not_kept_apart() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    load.delay_of_short(1);
+    let last = (1..100).find(|client| load.send(*client, 10) > 0);
+    assert_eq!(last, Some(33));
 }

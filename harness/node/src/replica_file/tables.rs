@@ -23,7 +23,7 @@ pub struct TimersTable {
     pub disk_stall_ms: Option<u64>,
     /// One slot may be in flight for each such part of the commit latency.
     pub slot_pace_us: Option<u64>,
-    /// A batch waits at most this long for the rest of a burst of requests; 0 for not at all.
+    /// A batch waits at most this long for the rest of a burst of requests, and three times as long in a stream of them; 0 for not at all.
     pub gather_us: Option<u64>,
     /// A batch that is not full leaves no sooner than this after the one before it; at most a heartbeat.
     pub linger_us: Option<u64>,
