@@ -57,6 +57,8 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["run", "--replicas", "16"],
         &["'16'", "--replicas", "from 1 to 15"],
     ),
+    (&["run", "--leader", "x"], &["'x'", "from 1 to 15"]),
+    (&["run", "--leader", "4"], &["--leader 4", "from 1 to 3"]),
     (&["run", "--replicas", "-1"], &["'-1'", "from 1 to 15"]),
     (
         &["run", "--seconds", "0.5"],

@@ -41,6 +41,7 @@ mod publish;
 mod readers;
 mod readmission;
 mod report;
+mod slow_links;
 mod slowdown;
 mod snapshots;
 mod state_machine;

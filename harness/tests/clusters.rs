@@ -14,7 +14,7 @@ fn clean(arguments: &[&str]) -> serde_json::Value {
 }
 
 /// The same for a run whose processes have hosts of their own. `None`: the machine allows none, and says so as it should.
-fn clean_on_network(arguments: &[&str]) -> Option<serde_json::Value> {
+pub fn clean_on_network(arguments: &[&str]) -> Option<serde_json::Value> {
     let _turn = one_at_a_time();
     for _ in 1..ATTEMPTS {
         let out = directory();
@@ -196,36 +196,6 @@ fn what_all_replicas_hold_is_seen_and_survives_the_leader() {
     assert_eq!(result["history"]["linearizable"], true, "{result:#}");
     let told = &result["replica_counters"]["held_notices"];
     assert!(told.as_u64() > Some(0), "{told}");
-}
-
-#[test]
-fn packets_wait_for_links_that_become_narrow() {
-    let mut flags = vec!["--seconds", "2", "--warmup", "1", "--payload", "8192"];
-    flags.extend(["--outstanding", "8", "--fault", "narrow all at 0s for 2s"]);
-    let Some(result) = clean_on_network(&flags) else {
-        return;
-    };
-    assert_eq!(result["faults"][0]["took_effect"], true);
-    let waited = &result["link_report"]["lateness"]["delayed"];
-    assert!(waited.as_u64() > Some(0), "{waited}");
-}
-
-/// Each command waits for more than a second, most of it in the client's own queue.
-#[test]
-fn clients_behind_a_narrow_link_send_each_command_once_to_the_leader_that_was_asked_for() {
-    let folder = directory();
-    let file = folder.path().join("network.toml");
-    // Replica 3 is too far away to be elected.
-    let text =
-        "clients = { mbit_per_s = 10 }\n[links]\n1-3 = { delay_ms = 9 }\n2-3 = { delay_ms = 9 }";
-    std::fs::write(&file, text).expect("written");
-    let flags = "--seconds 2 --warmup 0 --payload 32000 --outstanding 40 --clients 40 --connections 1 --leader 3 --network";
-    let flags: Vec<&str> = flags.split(' ').chain(file.to_str()).collect();
-    // A busy machine may cause an election.
-    if let Some(result) = clean_on_network(&flags).filter(|result| result["elections"] == 0) {
-        assert_eq!(result["client_counters"]["resent"], 0);
-        assert_eq!(result["replica_gauges"]["3"]["leading"], 1);
-    }
 }
 
 #[test]

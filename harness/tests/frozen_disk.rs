@@ -295,7 +295,8 @@ fn a_run_freezes_the_disk_of_a_follower_and_nobody_waits() {
     let stood_ms = fault["ended_at_ms"].as_u64().expect("thawed")
         - fault["began_at_ms"].as_u64().expect("frozen");
     assert!(stood_ms >= 2_000, "{stood_ms}");
-    let gap_ms = fault["gap_ms"].as_f64().expect("measured");
+    // A gap of less than 5 ms is not recorded.
+    let gap_ms = fault["gap_ms"].as_f64().unwrap_or_default();
     println!("the longest gap beside it: {gap_ms} ms");
     assert!(gap_ms < stood_ms as f64, "somebody waited for the disk");
     let mounts = std::fs::read_to_string("/proc/mounts").expect("proc is mounted");

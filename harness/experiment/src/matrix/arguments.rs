@@ -77,7 +77,7 @@ pub struct CompareArguments {
     #[arg(long, value_name = "PERCENT", conflicts_with = "inventory", value_parser = percent(100.0))]
     pub loss: Option<f64>,
     /// The replica that leads when the load begins. Between regions, latencies depend on that [default: whichever is elected]
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = count::<u8>(1..=15))]
     pub leader: Option<u8>,
     /// Same as --fault 'kill leader at Ss'
     #[arg(long, value_name = "S", value_parser = seconds::<u32>(0..=86_400))]

@@ -98,7 +98,7 @@ pub struct RunArguments {
     #[arg(long, value_name = "PERCENT", conflicts_with = "inventory", value_parser = percent(100.0))]
     pub loss: Option<f64>,
     /// The replica that leads when the load begins. Between regions, latencies depend on that [default: whichever is elected]
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = count::<u8>(1..=15))]
     pub leader: Option<u8>,
     /// Same as --fault 'kill leader at Ss': SIGKILL, and a restart one second later
     #[arg(long, value_name = "S", conflicts_with = "crash_all_after", value_parser = seconds::<u32>(0..=86_400))]
@@ -124,7 +124,7 @@ pub struct RunArguments {
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
-    /// Propose the first requests of a burst at once, instead of waiting up to 250 microseconds for the rest
+    /// Propose requests at once. Otherwise, under a heavy load, they wait up to 750 microseconds for others, which saves CPU time
     #[arg(long)]
     pub no_gathering: bool,
     /// Keep full speed even if a replica that was away does not catch up then, instead of halving it until it has
