@@ -1,5 +1,6 @@
 """The rows of targets.py about the tails of an open loop, and what the disk alone does to them."""
 
+import functools
 import os
 import pathlib
 import statistics
@@ -7,13 +8,14 @@ import tempfile
 import time
 
 from disk import PAGE, random_block
-from runs import at_most, cpu, median, p50, p99, throughput
+from runs import SYNOD, TCP, at_most, cpu, median, p50, p99, summary, throughput
 
 FILE_BYTES = 256 << 20
 WRITES_PER_S = 1000
 
 
 def peak(runs):
+    """That of the default load, as when the targets were set. More outstanding commands give about twice as much."""
     return int(runs.run(["--outstanding", 1024])["throughput_per_s"])
 
 
@@ -87,6 +89,19 @@ def beginning(runs):
         **tails("no files prepared", unprepared),
         **tails("the disk alone", alone),
     }
+
+
+def rates(runs):
+    """What gathering and spacing cost an open loop, and what they save."""
+    ways = {"synod": ([], SYNOD), "--no-gathering": (["--no-gathering"], SYNOD), "raft-rs": ([], TCP)}
+    figures = {}
+    for rate in (100_000, 400_000, 1_200_000):
+        calls = [functools.partial(runs.run, ["--rate", rate, *flags], subject, seconds=3, warmup=1) for flags, subject in ways.values()]
+        for name, results in zip(ways, runs.in_turns(calls)):
+            figures[f"{rate:,}/s, {name}: replica CPU per command, us"] = summary(map(cpu, results))
+            for latency in ("p50", "mean", "p999"):
+                figures[f"{rate:,}/s, {name}: {latency}, us"] = summary(result["latency_us"][latency] for result in results)
+    return figures
 
 
 def lingering(runs):

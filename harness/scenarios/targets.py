@@ -31,8 +31,8 @@ from many_clients import crowd, greedy, held, idle, many_clients, probes, return
 from paths import paths
 from reference import reference
 from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
-from tails import beginning, lingering, peak, steady, steady_lingering
-from uneven import far_failover, hard_paths, narrow_clients, partial_failures, uneven
+from tails import beginning, lingering, peak, rates, steady, steady_lingering
+from uneven import far_failover, full_interfaces, hard_paths, narrow_clients, partial_failures, uneven
 
 # The rows of `--only link`.
 LINK = "ethernet-128 ethernet-1k loopback-64 loopback-1024 loopback-16384 lone open-loop slots nine steady beginning kills calm narrow regions".split()
@@ -325,6 +325,7 @@ ROWS = [
     ("polling", "loopback, replicas that poll under load", 7, polling),
     ("lone", "loopback, 128 B, one outstanding", 3, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
+    ("rates", "loopback, open loops with and without gathering, and raft-rs", 8, rates),
     ("lingering", "loopback, 400,000 commands/s, batches that linger", 3, lingering),
     ("slots", "loopback, what a slot costs", 3, slots),
     ("nine", "loopback, 1,024 outstanding, more replicas", 3, nine_replicas),
@@ -353,6 +354,7 @@ ROWS = [
     ("returns", "loopback, hundreds of clients come back at once", 10, returns),
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("narrow-clients", "clients behind narrow links", 22, narrow_clients),
+    ("interfaces", "gigabit, more to send than the leader's interface carries", 5, full_interfaces),
     ("paths", "reordering, short queues, losses and bursts", 20, paths),
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
     ("partial", "links that become narrow, and a deaf leader", 5, partial_failures),

@@ -1,6 +1,6 @@
 """The rows of targets.py about clusters with one replica that is far away, one disk that hangs, or links that fail in part."""
 
-from runs import LIBRARIES, SYNOD, p50, p99, summary, throughput
+from runs import LIBRARIES, SYNOD, TCP, own_connections, p50, p99, summary, throughput
 
 FAR = """places = 3
 links."1-3" = { delay_ms = 40 }
@@ -88,6 +88,23 @@ def narrow_clients(runs):
         figures[f"{name}: per second"] = summary(round(throughput(result)) for result in results)
         figures[f"{name}: p99, s"] = summary(p99(result) / 1e6 for result in results)
         figures[f"{name}: failed"] = summary(result["failed"] for result in results)
+    return figures
+
+
+def full_interfaces(runs):
+    """The leader has more to send than its interface carries."""
+    cases = [
+        ("writers", ["--outstanding", 16384]),
+        ("1,000 readers", ["--state-machine", "kv", "--reads", 0.99, *own_connections(1000, 100_000)]),
+    ]
+    figures, subjects = {}, (SYNOD, TCP)
+    for name, load in cases:
+        found = runs.several([*load, "--network", "gigabit", "--payload", 1024, "--segment-mib", 16], subjects, seconds=6, warmup=1)
+        for (system, _), results in zip(subjects, found):
+            figures[f"{name}, {system}: per second"] = summary(round(throughput(result)) for result in results)
+            figures[f"{name}, {system}: p99, s"] = summary(p99(result) / 1e6 for result in results)
+            for count in ("elections", "failed"):
+                figures[f"{name}, {system}: {count}"] = summary(result[count] for result in results)
     return figures
 
 
