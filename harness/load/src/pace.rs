@@ -15,8 +15,8 @@ use rustix::time::{
 use synod_process::counter_fd::CounterFd;
 use tokio::sync::Notify;
 
-/// Where commands come more often than this, those within it leave together. That bounds the wake-ups, and with
-/// them what the generator takes from the machine under test; the delay, half of this on average, is part of the
+/// Where commands come more often than this, those within it leave together, unless a reply wakes their client. That bounds the wake-ups, and with
+/// them what the generator takes from the machine under test; the delay, up to half of this on average, is part of the
 /// measured latency.
 const QUANTUM_NS: u64 = 1_000_000;
 /// From so many clients on, that holds for the commands of all of them together.
