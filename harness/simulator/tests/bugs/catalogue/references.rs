@@ -109,7 +109,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "transport/src/driver/uring.rs",
-            "let has_news = «!self.arrived.is_empty() || self.events.contains(&Event::Readable)»;",
+            "let has_news = «!self.arrived.is_empty() || self.events.contains(&Event::Ready)»;",
             "!self.arrived.is_empty()",
         )],
     ),
