@@ -187,18 +187,12 @@ impl Replica {
     /// Makes the handover urgent, unless it is the successor that holds it up.
     fn leave_backlog_to(&mut self, now: Time, to: ReplicaId) {
         let (expected, could_elect) = (self.expected_of(to, 1), self.could_elect(now));
+        let (election, config) = (&self.election, &self.config);
         if let Role::Leader(leader) = &mut self.role
             && could_elect
             && leader.in_flight_slots() > 0
             && leader.acknowledged_by(to) >= expected
-            && suits(
-                to,
-                &self.election,
-                now,
-                &self.config,
-                (leader.ballot, expected),
-            )
-            .is_ok()
+            && suits(to, election, now, config, (leader.ballot, expected)).is_ok()
             && let Some(handover) = &mut leader.handover
         {
             handover.is_urgent = true;
