@@ -6,8 +6,6 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 pub const GSO_BYTES_MAX: usize = 65_507;
 /// The maximum number of packets (`UDP_MAX_SEGMENTS` in older kernels).
 pub const PACKETS_MAX: usize = 64;
-/// Before Linux 5.16, the headers of IP and UDP counted towards that many packets.
-pub const HEADER_BYTES_MAX: usize = 48;
 /// The packet size in use is determined again after this many sends.
 const SENDS: usize = 256;
 /// A size is in use if this many sends had it. Path discovery uses larger packets, but only a few.

@@ -9,7 +9,12 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use quinn::udp::{Transmit, UdpSocketState};
 
+use crate::gso::PACKETS_MAX;
 use crate::rate_limited_log::RateLimitedLog;
+use crate::socket_counters::packets_in;
+
+/// Before Linux 5.16, the headers of IP and UDP counted towards the limit of a train. They are shorter than any three packets.
+const OLD_PACKETS_MAX: usize = PACKETS_MAX - 3;
 
 #[derive(Debug)]
 pub struct Offload {
@@ -66,7 +71,8 @@ impl Offload {
             Some(libc::EIO | libc::EINVAL)
                 if first_of(transmit).is_some_and(|first| attempt(&first).is_ok()) =>
             {
-                if self.packets_max.swap(1, Relaxed) > 1 {
+                let limit = limit_after_refusal(transmit);
+                if self.packets_max.fetch_min(limit, Relaxed) > 1 && limit == 1 {
                     tracing::warn!(
                         "the system refuses to send several packets at once, so they now leave one by one, which is slower: {error}"
                     );
@@ -83,6 +89,15 @@ impl Offload {
     }
 }
 
+/// How many packets a train may have once the kernel has refused this one.
+fn limit_after_refusal(train: &Transmit<'_>) -> usize {
+    let packets = packets_in(train.contents.len(), train.segment_size) as usize;
+    match (OLD_PACKETS_MAX + 1..=PACKETS_MAX).contains(&packets) {
+        true => OLD_PACKETS_MAX,
+        false => 1,
+    }
+}
+
 /// The first datagram of a train, if it has several.
 fn first_of<'a>(train: &Transmit<'a>) -> Option<Transmit<'a>> {
     let bytes = train
@@ -93,4 +108,23 @@ fn first_of<'a>(train: &Transmit<'a>) -> Option<Transmit<'a>> {
         segment_size: None,
         ..*train
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_train_that_only_old_kernels_refuse_is_shortened_before_trains_are_given_up() {
+        let limits = [64, 62, 61, 2].map(|packets| {
+            limit_after_refusal(&Transmit {
+                destination: ([127, 0, 0, 1], 1).into(),
+                ecn: None,
+                contents: &vec![0; 30 * packets],
+                segment_size: Some(30),
+                src_ip: None,
+            })
+        });
+        assert_eq!(limits, [61, 61, 1, 1]);
+    }
 }

@@ -4,7 +4,7 @@
 use quinn_proto::Transmit;
 
 use super::batch::{BATCH_MAX, Sent};
-use crate::gso::{GSO_BYTES_MAX, HEADER_BYTES_MAX, PACKETS_MAX};
+use crate::gso::GSO_BYTES_MAX;
 
 /// The number of recent trains that a datagram may join. Packets of different connections differ by a few bytes,
 /// so there are several sizes for each address.
@@ -97,7 +97,6 @@ impl Train {
         datagram_bytes == other.size
             && own.size / datagram_bytes < packets_max
             && own.size + other.size <= GSO_BYTES_MAX
-            && HEADER_BYTES_MAX + own.size + other.size <= PACKETS_MAX * datagram_bytes
             && (own.destination, own.ecn, own.src_ip)
                 == (other.destination, other.ecn, other.src_ip)
     }
@@ -159,19 +158,6 @@ mod tests {
         let (transmit, contents) = lone(1, 60);
         trains.add(transmit, contents, 1);
         assert_eq!(sent(&mut trains), [(1, 60, 1), (1, 60, 1)]);
-    }
-
-    /// One refusal would turn trains off for good.
-    #[test]
-    fn a_train_leaves_room_for_the_headers_that_old_kernels_count() {
-        for (bytes, expected) in [(60, 63), (30, 62)] {
-            let mut trains = Trains::default();
-            for _ in 0..PACKETS_MAX {
-                let (transmit, contents) = lone(1, bytes);
-                trains.add(transmit, contents, PACKETS_MAX);
-            }
-            assert_eq!(sent(&mut trains)[0], (1, bytes, expected));
-        }
     }
 
     #[test]
