@@ -126,18 +126,25 @@ fn a_leader_that_nobody_can_replace_takes_in_less() {
     });
 }
 
+/// A single window can still be too large, since it shows only afterwards that the rate was not the link's.
 #[test]
 fn what_a_follower_has_fetched_does_not_pile_up_before_its_link() {
-    with_seeds(1, |seed| {
+    with_seeds(3, |seed| {
         let (mut world, first) = at_work(seed)?;
         let behind = followers(&world, first)[0];
         world.links.narrow(first, behind, BYTES_PER_S);
         world.run_ms(3_000)?;
-        for _ in 0..20 {
+        let mut bytes = [0; 50];
+        for sample in &mut bytes {
             world.run_ms(100)?;
-            let bytes = world.links.paths(world.now, first).unsent_bytes[usize::from(behind.0)];
-            assert!(bytes < BYTES_PER_S as usize, "seed {seed}: {bytes} bytes");
+            *sample = world.links.paths(world.now, first).unsent_bytes[usize::from(behind.0)];
         }
+        bytes.sort_unstable();
+        let (median, most) = (bytes[25] as u64, bytes[49] as u64);
+        assert!(
+            median < BYTES_PER_S / 2 && most < 2 * BYTES_PER_S,
+            "seed {seed}: {bytes:?}"
+        );
         Ok(())
     });
 }
