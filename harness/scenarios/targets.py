@@ -292,7 +292,8 @@ def thrift(runs):
 
 def gathering(runs):
     loads = {"1,024 outstanding": [], "ethernet": ["--network", "ethernet"], "256 connections": own_connections(256, 256)}
-    return gain(runs, "--no-gathering", {**loads, "400,000/s": ["--rate", 400_000]})
+    loads["replicated, 256 outstanding"] = ["--durability", "replicated", "--outstanding", 256]
+    return gain(runs, "--no-gathering", {**loads, "400,000/s": ["--rate", 400_000], "2,000/s of 16 KiB": ["--rate", 2_000, "--payload", 16_384]})
 
 
 def polling(runs):
@@ -321,7 +322,7 @@ ROWS = [
     ("disk", "the disk by itself, with the bytes of three replicas", 8, disk),
     ("first-write", "the disk by itself, by how its files were filled", 1, first_write),
     ("thrift", "with thrift, divided by without", 5, thrift),
-    ("gathering", "with gathering, divided by without", 5, gathering),
+    ("gathering", "with gathering, divided by without", 8, gathering),
     ("polling", "loopback, replicas that poll under load", 7, polling),
     ("lone", "loopback, 128 B, one outstanding", 3, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),

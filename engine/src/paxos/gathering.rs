@@ -6,6 +6,8 @@
 //!
 //! Requests that come while values are in flight form a stream, of which something is always missing. It would get as many slots as disks and
 //! processors can make. So its short batches are also kept apart. See docs/decisions/74-spacing.md.
+//!
+//! A few long requests look like a heavy load too. So waits have to pay: if fewer requests join them than waits run out, they become rare.
 
 use crate::batch::Batcher;
 use crate::config::Timers;
@@ -25,6 +27,10 @@ const SPACED_ENTRIES_MAX: usize = 32;
 const STREAM_SLOTS: u8 = 16;
 /// Each time that a value is chosen, this part of the past is forgotten.
 const FADING: u64 = 64;
+/// So many waits in a row may run out without a request having joined them.
+const CREDIT_MAX: usize = 32;
+/// After that, only one batch in this many waits, to find out whether waiting pays again.
+const TRIAL_SLOTS: u8 = 32;
 
 /// How much a leader expects, and how long the next batch has waited for it.
 #[derive(Clone, Debug)]
@@ -41,6 +47,12 @@ pub struct Gathering {
     stream_slots: u8,
     /// The time of the last proposal.
     proposed_at: Time,
+    /// The requests that have lately joined a waiting batch, less the waits that have run out.
+    credit: usize,
+    /// The number of new entries at the last look.
+    entries: usize,
+    /// How many of the [`TRIAL_SLOTS`] have passed.
+    trial_slots: u8,
     /// Present while a batch waits for the rest of its burst, and for nothing else.
     deadline: Option<Time>,
 }
@@ -57,26 +69,37 @@ impl Gathering {
             began_at: None,
             stream_slots: 0,
             proposed_at: Time(0),
+            credit: CREDIT_MAX,
+            entries: 0,
+            trial_slots: 0,
             deadline: None,
         }
     }
 
     /// Notes how many bytes are waiting to be proposed, and returns whether they have waited until their deadline. There is none until
     /// [`Gathering::lets_go`] is asked again, because a batch that lacks room must not wake the leader.
-    pub fn observe(&mut self, now: Time, bytes: usize, in_flight_bytes: usize) -> bool {
+    pub fn observe(&mut self, now: Time, batcher: &Batcher, in_flight_bytes: usize) -> bool {
+        let (bytes, entries) = (batcher.bytes(), batcher.new_entries());
         self.expected_bytes = self.expected_bytes.max(in_flight_bytes + bytes);
         if self.began_at.is_none() && bytes > 0 && in_flight_bytes > 0 {
             self.stream_slots = STREAM_SLOTS;
         }
         self.began_at = (bytes > 0).then(|| self.began_at.unwrap_or(now));
-        self.deadline.take().is_some_and(|deadline| deadline <= now)
+        let joined = entries.saturating_sub(std::mem::replace(&mut self.entries, entries));
+        let Some(deadline) = self.deadline.take() else {
+            return false;
+        };
+        let has_run_out = deadline <= now;
+        self.credit = CREDIT_MAX.min((self.credit + joined).saturating_sub(has_run_out.into()));
+        has_run_out
     }
 
     /// Whether the next batch, which has room in the window, is proposed now. Time that it has waited for room counts.
     pub fn lets_go(&mut self, now: Time, batcher: &Batcher, in_flight_bytes: usize) -> bool {
         let bytes = batcher.bytes();
         let missing_bytes = self.expected_bytes.saturating_sub(in_flight_bytes + bytes);
-        let is_worth_it = missing_bytes >= MISSING_BYTES_MIN && bytes < LONG_VALUE_BYTES;
+        let may_pay = self.credit > 0 || self.trial_slots == 0;
+        let is_worth_it = may_pay && missing_bytes >= MISSING_BYTES_MIN && bytes < LONG_VALUE_BYTES;
         let spaced_at = self.proposed_at.plus(self.spacing_ns(batcher));
         let until = self.began_at.map(|at| at.plus(self.wait_ns).max(spaced_at));
         self.deadline = until.filter(|until| is_worth_it && now < *until);
@@ -92,6 +115,7 @@ impl Gathering {
 
     pub fn on_proposed(&mut self, now: Time) {
         self.proposed_at = now;
+        self.trial_slots = (self.trial_slots + 1) % TRIAL_SLOTS;
         self.stream_slots = self.stream_slots.saturating_sub(1);
     }
 

@@ -51,6 +51,11 @@ impl HeldByAll {
         self.is_waiting = true;
     }
 
+    /// Whether something that a client has asked about may still be waiting to be proposed.
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting
+    }
+
     /// Whether anybody waits for an answer. Usually nobody does.
     pub fn is_wanted(&self, commit_index: Slot) -> bool {
         self.is_waiting || self.wanted > commit_index

@@ -179,8 +179,7 @@ impl Leader {
     pub fn end_waits(&mut self, now: Time, batcher: &Batcher) -> bool {
         self.linger.end_wait();
         self.throttle.end_wait();
-        let bytes = batcher.bytes();
-        self.gathering.observe(now, bytes, self.in_flight_bytes)
+        self.gathering.observe(now, batcher, self.in_flight_bytes)
     }
 
     /// Whether what is waiting is proposed now if it has room. It may wait for more requests, or for a peer that catches up.
@@ -190,7 +189,10 @@ impl Leader {
             return false;
         }
         let is_full = batcher.is_full();
-        let has_gathered = is_full || self.gathering.lets_go(now, batcher, self.in_flight_bytes);
+        // The wait is short only compared with a sync, and a client that does not wait for one may be the very one whose request seems to be missing.
+        let has_gathered = is_full
+            || self.held.is_waiting()
+            || self.gathering.lets_go(now, batcher, self.in_flight_bytes);
         has_gathered && self.linger.lets_go(now, config.timers.linger_ns, is_full)
     }
 

@@ -44,8 +44,12 @@ impl Load {
 
     fn send(&mut self, client: u64, bytes: usize) -> u64 {
         let before = self.one.count(metrics::PROPOSALS);
+        let mut commands = (bytes as u32 - 4).to_le_bytes().to_vec();
+        commands.resize(bytes, 0);
         let request = Request {
             session: SessionId(client),
+            count: 1,
+            commands: commands.into(),
             ..request(bytes)
         };
         self.one.now += 10 * US;
@@ -146,7 +150,7 @@ fn what_is_in_flight_is_not_waited_for() {
 #[test]
 fn clients_that_have_left_are_forgotten() {
     let mut load = Load::steady(BYTES, 400 * US);
-    let at_once = (0..100).position(|_| load.round(&[BYTES]) == [1]);
+    let at_once = (0..100).position(|_| load.round(&[BYTES; 2]) == [0, 1]);
     assert!(at_once.is_some_and(|round| round > 0), "{at_once:?}");
 }
 
@@ -190,4 +194,26 @@ fn a_batch_of_many_requests_is_not_kept_apart() {
     load.delay_of_short(1);
     let last = (1..100).find(|client| load.send(*client, 10) > 0);
     assert_eq!(last, Some(33));
+}
+
+#[test]
+fn waits_that_nothing_joins_become_rare_until_bursts_return() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    let waits_between_long_requests = |load: &mut Load| {
+        load.round(&[4 * BYTES]);
+        (0..63).filter(|_| load.round(&[10]) == [0]).count()
+    };
+    waits_between_long_requests(&mut load);
+    assert_eq!(waits_between_long_requests(&mut load), 2);
+    let rounds = [(); 40].map(|()| load.round(&[BYTES; 4]));
+    assert_eq!(rounds[30..], [[0, 0, 0, 1]; 10]);
+}
+
+#[test]
+fn a_request_that_does_not_wait_for_the_disks_does_not_wait_for_others_either() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    assert_eq!(load.send(1, BYTES), 0);
+    load.one.step(Input::WantHeld);
+    assert_eq!(load.one.replica.intake_bytes(), 0);
+    assert_eq!(load.send(2, BYTES), 0, "the next one is durable");
 }
