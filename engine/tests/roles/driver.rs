@@ -1,5 +1,6 @@
 //! The event loop: what it asks the WAL to read, for whom, and what it answers.
 
+mod links;
 mod order;
 mod snapshots;
 
@@ -34,6 +35,7 @@ struct World {
     sent: Vec<(ReplicaId, Message)>,
     replies: Vec<ServerMessage>,
     expelled: Vec<ClientId>,
+    replied_bytes: u64,
     /// The calls that set the network and the disk to work, in their order.
     calls: Vec<&'static str>,
 }
@@ -83,6 +85,10 @@ impl Network for Handle {
         let message = ServerMessage::decode(frame.slice(4..)).expect("our own frame");
         self.0.borrow_mut().replies.push(message);
         self.0.borrow_mut().calls.push("reply");
+    }
+
+    fn replied_bytes(&self) -> u64 {
+        self.0.borrow().replied_bytes
     }
 
     fn expel(&mut self, client: ClientId) {

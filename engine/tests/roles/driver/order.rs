@@ -21,7 +21,7 @@ fn thrifty() -> (Fixture, Ballot) {
 }
 
 /// The event loop around a replica whose chosen slots hold no commands.
-fn around(one: One) -> Fixture {
+pub fn around(one: One) -> Fixture {
     let applied = one.replica.commit_index();
     let state = State::at(applied, LogMachine::default(), Sessions::default());
     let world = Handle::default();
@@ -30,7 +30,7 @@ fn around(one: One) -> Fixture {
     Fixture { driver, world }
 }
 
-fn open(token: u64) -> Arrival {
+pub fn open(token: u64) -> Arrival {
     Arrival::Client {
         client: ClientId(1),
         frame: ClientMessage::Open { token }.encode().slice(4..),
