@@ -140,22 +140,23 @@ async fn two_releases_speak_the_older_version_until_both_are_new() {
     }
 }
 
-/// Whoever is back hears of it by the next first packet. One call alone sends four, the last of them with half of its time left.
+/// Whoever is back hears of it by the next first packet. One call alone would be silent for half of its time or more.
 #[tokio::test]
 async fn a_peer_that_is_away_is_called_all_the_time() {
     let cluster = Cluster::new(2);
     let away = std::net::UdpSocket::bind(cluster.address(2)).expect("its port");
     away.set_nonblocking(true).expect("a socket");
     let (one, _inbox) = cluster.start(1);
-    let mut packets = 0;
+    // The packets of one call have the same connection id, which follows the version.
+    let (mut calls, mut header) = (std::collections::BTreeSet::new(), [0; 14]);
     until("an attempt is given up", || {
-        while away.recv(&mut [0; 2_000]).is_ok() {
-            packets += 1;
+        while away.recv(&mut header).is_ok() {
+            calls.insert(header[6..].to_vec());
         }
         counter(&one, metrics::HANDSHAKE_FAILURES) > 0
     })
     .await;
-    assert!(packets > 8, "{packets} packets");
+    assert!(calls.len() > 2, "{} calls", calls.len());
 }
 
 /// Trap 29: heartbeats stuck behind data cause needless elections.

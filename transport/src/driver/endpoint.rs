@@ -445,6 +445,10 @@ impl Endpoint {
 
     /// Tells the other side, if it does not know, and everyone here who used the connection.
     fn end(&mut self, at: usize, connection: &mut Connection, end: End) {
+        // The other side may have begun to answer, and would keep a place for this call.
+        if matches!(end, End::Withdrawn | End::Closed(..)) {
+            connection.quic.end_silence();
+        }
         if let Some((code, reason)) = end.farewell() {
             connection.quic.close(self.now, code as u32, &reason);
         }

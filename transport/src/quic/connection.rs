@@ -15,6 +15,7 @@ use synod_engine::prefetch::Prefetch;
 use synod_engine::seams::RoundTrip;
 
 use super::established::Established;
+use super::handshake::{Handshake, Silence};
 use super::parameters::{Parameters, ResetToken};
 use super::recovery::Losses;
 use super::recv_stream::Ended;
@@ -56,17 +57,6 @@ pub struct News {
     pub lost: Option<ConnectionError>,
 }
 
-struct Handshake {
-    quinn: quinn_proto::Connection,
-    settings: Settings,
-    /// A packet that has overtaken the end of the handshake.
-    early: Option<((SocketAddr, Option<EcnCodepoint>), BytesMut)>,
-    lost: Option<ConnectionError>,
-    /// When a caller's handshake had failed, and nothing was left to tell it. Quinn would keep the connection for as long as the caller
-    /// chooses, which may be a minute, and nothing counts it any more.
-    ended_at: Option<Instant>,
-}
-
 struct Facts {
     id: u64,
     session: Session,
@@ -88,13 +78,7 @@ impl Connection {
         let mut connection = Connection {
             origin: now,
             established: None,
-            handshake: Some(Box::new(Handshake {
-                quinn,
-                settings,
-                early: None,
-                lost: None,
-                ended_at: None,
-            })),
+            handshake: Some(Box::new(Handshake::new(quinn, settings))),
             is_new: false,
             is_over: false,
             facts: Box::new(Facts {
@@ -107,10 +91,22 @@ impl Connection {
         connection
     }
 
+    /// Until it is answered, this new call sends neither retransmissions nor a close.
+    pub fn call_once(&mut self) {
+        self.handshake.as_mut().expect("it is new").silence = Silence::Due;
+    }
+
+    /// Undoes [`Connection::call_once`].
+    pub fn end_silence(&mut self) {
+        if let Some(handshake) = &mut self.handshake {
+            handshake.silence = Silence::None;
+        }
+    }
+
     /// Takes in packets of the handshake. Those that come after its end are ignored.
     pub fn receive_handshake(&mut self, now: Instant, packets: ConnectionEvent) {
         if let Some(handshake) = &mut self.handshake {
-            handshake.quinn.handle_event(packets);
+            handshake.receive(packets);
             self.follow_handshake(now);
         }
     }
@@ -196,10 +192,10 @@ impl Connection {
         buffer: &mut Vec<u8>,
     ) -> Option<Transmit> {
         if let Some(handshake) = &mut self.handshake {
-            let quinn = &mut handshake.quinn;
-            if let Some(transmit) = quinn.poll_transmit(now, packets_max, buffer) {
+            if let Some(transmit) = handshake.transmit(now, packets_max, buffer) {
                 return Some(transmit);
             }
+            let quinn = &handshake.quinn;
             if self.established.is_none() && quinn.is_closed() && quinn.side().is_server() {
                 handshake.ended_at = Some(now);
             }

@@ -11,6 +11,7 @@ mod closing;
 mod connection;
 mod established;
 mod frames;
+mod handshake;
 mod header;
 mod keys;
 mod pacer;

@@ -322,6 +322,8 @@ impl Endpoint {
         let connection = self.connections.insert(self.now, begun, settings, stage);
         connection.fragmentation = fragmentation;
         connection.limit = Some((self.now + timeout, timeout));
+        // Another call follows soon. Repetitions for machines that are switched off would fill the socket while they wait for ARP.
+        connection.quic.call_once();
         Ok(at)
     }
 

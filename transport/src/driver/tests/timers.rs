@@ -66,6 +66,7 @@ fn a_caller_waits_longer_for_the_hello_than_for_tls() {
     world.path.delay = round_trip / 2;
     world.run(10 * round_trip, false);
     world.expect_links();
+    assert_eq!(world.sum(|it| it.handshake_failures.get()), 0);
 }
 
 /// On a long path, the last packets of a call that was withdrawn arrive when its keys are forgotten.
@@ -115,4 +116,18 @@ fn a_lookup_that_fails_late_does_not_replace_a_link() {
     world.endpoint(0).resolved(ReplicaId(2), failure);
     world.run(SECOND, false);
     assert_eq!(world.sum(|it| it.link_reconnects.get()), 0);
+}
+
+/// Datagrams for a dead machine in the same subnet take up room in the socket until ARP gives up, after three seconds.
+#[test]
+fn a_peer_that_is_switched_off_gets_few_datagrams() {
+    for dead in [0, 1] {
+        let mut world = World::new(2, 1);
+        world.stop(dead);
+        world.run(30 * SECOND, false);
+        assert!(world.carried() <= 30 * 6, "{}", world.carried());
+        world.start(dead);
+        world.run(millis(250), false);
+        world.expect_links();
+    }
 }

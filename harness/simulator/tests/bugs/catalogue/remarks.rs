@@ -61,7 +61,7 @@ pub const REMARKS: &[(&str, &str)] = &[
     ),
     (
         "a peer that does not answer is called once",
-        "QUIC repeats its first packet by itself, and a call that found nobody is followed by another one.",
+        "A call that found nobody is followed by another one.",
     ),
     (
         "a lane that waited for room is forgotten",
