@@ -116,6 +116,8 @@ impl Dialler {
     /// Everything has been exchanged with the peer.
     pub fn succeeded(&mut self, address: SocketAddr) {
         self.reached = Some(address);
+        // If the link breaks, a new round begins, with this address.
+        self.at = self.addresses.len();
         self.backoff.reset();
     }
 
@@ -137,5 +139,25 @@ impl Dialler {
     /// After a timeout the next attempt follows soon, so that a restarted peer is found quickly.
     pub fn reset(&mut self) {
         self.backoff.reset();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_link_has_broken_its_address_is_tried_first() {
+        let (now, second) = (Instant::now(), Duration::from_secs(1));
+        let addresses = [1, 2, 3].map(|host| SocketAddr::from(([10, 0, 0, host], 7_000)));
+        let mut dialler = Dialler::new(1, second, None, now);
+        dialler.set_addresses(addresses.into());
+        dialler.rest(now, second);
+        dialler.answered(0);
+        dialler.succeeded(addresses[1]);
+        dialler.rest(now, second);
+        assert!(dialler.needs_address(now + second));
+        dialler.set_addresses(addresses.into());
+        assert_eq!(dialler.due(now + second), Some(addresses[1]));
     }
 }
