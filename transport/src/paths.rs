@@ -63,7 +63,7 @@ impl Discovery {
         }
     }
 
-    /// A size that the path is expected to carry. If it does not, a single smaller one is tried.
+    /// A size that the path is expected to carry. If it does not, only a few smaller ones are tried.
     pub fn confirm(mtu: u16) -> Discovery {
         Discovery {
             mtu_first: MTU_MIN,

@@ -3,10 +3,12 @@
 use synod_engine::ids::Time;
 
 use crate::path::MTU_MIN;
-use crate::paths::{Discovery, PACKET_BYTES_MAX};
+use crate::paths::{Discovery, ETHERNET_MTU, PACKET_BYTES_MAX};
 
 /// A size is given up when so many probes of it were lost.
 const TRIES: u8 = 3;
+/// What is tried after an Ethernet's size has failed.
+const TUNNEL_MTU: u16 = MTU_MIN.midpoint(ETHERNET_MTU);
 /// The path has become narrower if large packets were lost so many times in a row, while small ones arrived.
 const LOSSES_MAX: u8 = 4;
 /// The next search follows after these times: when one has ended, and when the path has become narrower or the result is doubtful.
@@ -126,6 +128,11 @@ impl PacketSize {
             Search::UpTo(high) if high - self.mtu >= self.step_min => {
                 self.mtu + (high - self.mtu).div_ceil(2)
             }
+            // The path is nothing like the one that was expected, but it may still be an Ethernet, or a tunnel through one.
+            Search::UpTo(high) if self.mtu == MTU_MIN && high >= TUNNEL_MTU => match high {
+                ETHERNET_MTU.. => ETHERNET_MTU,
+                _ => TUNNEL_MTU,
+            },
             Search::Beyond => PACKET_BYTES_MAX,
             Search::UpTo(_) if self.is_doubtful && self.doubted != self.mtu => {
                 self.doubted = self.mtu;
@@ -238,6 +245,15 @@ mod tests {
         assert_eq!(size.mtu(), MTU_MIN);
         search(&mut size, Time(NARROWED_PAUSE_NS), 1_472);
         assert_eq!(size.mtu(), 1_472);
+    }
+
+    #[test]
+    fn an_ethernet_is_found_where_a_much_wider_path_was_expected() {
+        for (expected, path_mtu, found) in [(8_972, 1_472, 1_472), (65_000, 1_422, 1_336)] {
+            let mut size = PacketSize::new(Discovery::confirm(expected), u16::MAX);
+            search(&mut size, Time(0), path_mtu);
+            assert_eq!(size.mtu(), found);
+        }
     }
 
     #[test]
