@@ -27,9 +27,8 @@ pub fn enable(socket: &UdpSocket) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes the waiting reports, and returns the addresses whose ports refused a datagram.
-pub fn take(socket: &UdpSocket) -> Vec<SocketAddr> {
-    let mut refused = Vec::new();
+/// Takes waiting reports, and adds the addresses whose ports refused a datagram to `refused`. Returns whether there may be more.
+pub fn take(socket: &UdpSocket, refused: &mut Vec<SocketAddr>) -> bool {
     for _ in 0..REPORTS_MAX {
         let mut control = cmsg_space!([u8; CONTROL_BYTES]);
         let mut contents = [IoSliceMut::new(&mut [])];
@@ -41,7 +40,7 @@ pub fn take(socket: &UdpSocket) -> Vec<SocketAddr> {
             flags,
         );
         let Ok(report) = report else {
-            break;
+            return false;
         };
         let errors = report.cmsgs().into_iter().flatten();
         let is_refusal = errors.map(|message| match message {
@@ -55,7 +54,7 @@ pub fn take(socket: &UdpSocket) -> Vec<SocketAddr> {
             refused.extend(address);
         }
     }
-    refused
+    true
 }
 
 /// Whether a call failed because of an earlier datagram. Anyone can cause that with a forged answer, so it says nothing
@@ -102,6 +101,11 @@ mod tests {
         let (ours, alive, gone) = (bind(), bind(), bind());
         let gone_at = gone.local_addr().expect("bound");
         drop(gone);
+        let take = |socket| {
+            let mut refused = Vec::new();
+            assert!(!take(socket, &mut refused));
+            refused
+        };
         enable(&ours).expect("Linux has this option");
         ours.set_read_timeout(Some(Duration::from_secs(10)))
             .expect("a timeout");

@@ -250,10 +250,9 @@ impl DatagramSocket {
 
     /// The addresses whose ports have refused a datagram. Anyone can forge that.
     pub fn take_refusals(&mut self) -> Vec<SocketAddr> {
-        match std::mem::take(&mut self.has_reports) {
-            true => refusals::take(&self.socket),
-            false => Vec::new(),
-        }
+        let mut refused = Vec::new();
+        self.has_reports = self.has_reports && refusals::take(&self.socket, &mut refused);
+        refused
     }
 
     /// An empty buffer for [`DatagramSocket::post`].

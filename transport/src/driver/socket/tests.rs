@@ -425,3 +425,19 @@ fn a_socket_that_a_tool_has_aborted_has_not_failed() {
     fail_calls(&[libc::SYS_recvmmsg], libc::ECONNABORTED);
     socket.receive(10_000, drop).expect("it goes on");
 }
+
+/// The kernel also keeps a report of each datagram that was too long, and these fail no later call.
+#[test]
+fn reports_that_one_turn_leaves_are_taken_by_the_next() {
+    both_ways("127.0.0.1:0", |bind| {
+        let (mut socket, gone_at) = (bind(), listener().local_addr().expect("bound"));
+        for _ in 0..100 {
+            let too_long = socket.socket.send_to(&[0; 65_520], gone_at);
+            too_long.expect_err("the headers don't fit");
+        }
+        send(&mut socket, to(gone_at, 4), b"gone");
+        socket.note_report();
+        assert_eq!(socket.take_refusals(), []);
+        assert_eq!(socket.take_refusals(), [gone_at]);
+    });
+}
