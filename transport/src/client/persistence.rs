@@ -14,6 +14,8 @@ const PATIENCE: Duration = Duration::from_millis(PATIENT_HANDSHAKE_MS);
 /// device on the path, such as a NAT, may keep sending packets from the old port to the wrong place for as long as
 /// there are any.
 const OTHER_PORT_AFTER: u32 = 2;
+/// No port gets more attempts than this.
+const PORT_ATTEMPTS_MAX: u32 = 64;
 
 pub struct Persistence {
     backoff: Backoff,
@@ -41,7 +43,9 @@ impl Persistence {
 
     /// Whether the next attempt uses another port.
     pub fn leaves_port(&self) -> bool {
-        self.unanswered >= OTHER_PORT_AFTER && self.unanswered.is_power_of_two()
+        let attempts = self.unanswered;
+        attempts >= OTHER_PORT_AFTER
+            && (attempts.is_power_of_two() || attempts.is_multiple_of(PORT_ATTEMPTS_MAX))
     }
 
     /// Whether the replica is probably not there: its connection has ended, or nothing listened at its port.
@@ -97,6 +101,16 @@ mod tests {
     use super::*;
     use crate::client::replica::ReplicaState;
     use crate::close::CloseCode;
+
+    #[test]
+    fn another_port_is_tried_however_long_a_replica_has_been_silent() {
+        let mut persistence = Persistence::new(1);
+        let changes = (1..200).filter(|_| {
+            persistence.note_failure(&HandshakeError::TimedOut(PATIENCE));
+            persistence.leaves_port()
+        });
+        assert_eq!(Vec::from_iter(changes), [2, 4, 8, 16, 32, 64, 128, 192]);
+    }
 
     #[test]
     fn a_client_waits_as_long_as_a_full_replica_asks_but_its_user_does_not() {
