@@ -81,6 +81,10 @@ impl Sockets {
                 (Err(error), _) | (_, Err(error)) => return Err(error),
             },
         };
+        Ok(Sockets::new(v4, v6, orders))
+    }
+
+    fn new(v4: Option<Socket>, v6: Option<Socket>, orders: &Arc<Orders>) -> Sockets {
         let mut sockets = Sockets {
             all: Vec::new(),
             v4: None,
@@ -92,7 +96,7 @@ impl Sockets {
         };
         sockets.v4 = v4.map(|v4| sockets.add(v4));
         sockets.v6 = v6.map(|v6| sockets.add(v6));
-        Ok(sockets)
+        sockets
     }
 
     pub fn family(&self) -> Family {
@@ -301,5 +305,32 @@ async fn watch(socket: Arc<AsyncFd<UdpSocket>>, has_reports: Arc<AtomicBool>, or
         let _ = socket.try_io(Interest::ERROR, |_| none);
         has_reports.store(true, Ordering::Release);
         orders.news.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::seccomp::fail_calls;
+
+    #[tokio::test]
+    async fn room_in_a_full_socket_ends_the_wait() {
+        let orders = Arc::default();
+        let socket = bind(true, &orders).expect("a free port");
+        let mut sockets = Sockets::new(Some(socket), None, &orders);
+        // The loopback interface never holds anything back.
+        fail_calls(&[libc::SYS_sendmsg, libc::SYS_sendmmsg], libc::EAGAIN);
+        let transmit = Transmit {
+            destination: (Ipv4Addr::LOCALHOST, 9).into(),
+            ecn: None,
+            size: 1,
+            segment_size: None,
+            src_ip: None,
+        };
+        sockets.post(0, transmit, vec![0]);
+        sockets.flush();
+        assert!(sockets.is_blocked());
+        let wait = tokio::time::timeout(Duration::from_secs(10), sockets.ready());
+        wait.await.expect("nothing else could end it");
     }
 }

@@ -398,3 +398,16 @@ fn a_socket_for_both_families_calls_the_address_from_which_the_answer_will_come(
         .expect("it dials");
     assert_eq!(call.destination.to_string(), "[::ffff:10.0.0.2]:7000");
 }
+
+#[test]
+fn peers_do_not_wait_in_line_with_other_callers() {
+    let mut world = World::new(3, 1);
+    world.run(SECOND, false);
+    world.send_frame(0, 1, Lane::Control, 100);
+    world.call_from_strangers(0, 1);
+    world.endpoint(0).answer_callers();
+    world.send_frame(0, 2, Lane::Control, 100);
+    let mut next = || world.endpoint(0).transmit(&mut Vec::new());
+    let ports = [(); 3].map(|()| next().expect("all get something").destination.port());
+    assert_eq!(ports, [7_000, 7_000, 9]);
+}
