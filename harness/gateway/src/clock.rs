@@ -11,6 +11,9 @@ use synod_engine::machine::kv::UnixMs;
 
 /// A difference that is worth a warning: far more than a question to the cluster takes.
 const DIFFERENCE_MS: u64 = 1_000;
+/// What was heard goes on more slowly than this machine's clock by one part in so many, which is more than clocks usually differ by.
+/// Otherwise gateways would always follow the one that is faster at the moment, and get ever further ahead of all their clocks.
+const SLOWER_PART: u32 = 1_000;
 
 #[derive(Debug)]
 pub struct Clock {
@@ -27,7 +30,8 @@ struct Heard {
 
 impl Heard {
     fn time_at(&self, now: Instant) -> UnixMs {
-        let since = now.saturating_duration_since(self.at).as_millis();
+        let since = now.saturating_duration_since(self.at);
+        let since = (since - since / SLOWER_PART).as_millis();
         UnixMs(self.time.0 + u64::try_from(since).unwrap_or(0))
     }
 }
@@ -101,15 +105,32 @@ mod tests {
     use super::*;
 
     #[test]
+    fn clocks_that_overtake_each_other_do_not_push_the_time_ever_further_ahead() {
+        let (clocks, start) = ([Clock::new(), Clock::new()], Instant::now());
+        let mut store = UnixMs(0);
+        for second in 0..3_600_u64 {
+            // NTP corrects a machine's monotonic clock together with its time of day.
+            let swing_ms = (second % 200).abs_diff(100) / 10;
+            for (clock, error_ms) in clocks.iter().cycle().zip([5, swing_ms, 5]) {
+                let ms = 1_000 * second + error_ms;
+                let (system, now) = (UnixMs(ms), start + Duration::from_millis(ms));
+                store = store.max(clock.time_at(system, now));
+                clock.hear_at(store, system, now);
+            }
+            assert!(store.0 <= 1_000 * second + 10, "{store:?}");
+        }
+    }
+
+    #[test]
     fn a_clock_that_is_behind_goes_on_from_what_the_store_says() {
         let (clock, start) = (Clock::new(), Instant::now());
         let after = |seconds| start + Duration::from_secs(seconds);
         assert_eq!(clock.time_at(UnixMs(5_000), start), UnixMs(5_000));
         clock.hear_at(UnixMs(3_600_000), UnixMs(6_000), after(1));
-        assert_eq!(clock.time_at(UnixMs(7_000), after(2)), UnixMs(3_601_000));
+        assert_eq!(clock.time_at(UnixMs(7_000), after(2)), UnixMs(3_600_999));
         // What it says itself comes back to it, and stops nothing.
-        clock.hear_at(UnixMs(3_601_000), UnixMs(8_000), after(3));
-        assert_eq!(clock.time_at(UnixMs(9_000), after(4)), UnixMs(3_603_000));
+        clock.hear_at(UnixMs(3_600_999), UnixMs(8_000), after(3));
+        assert_eq!(clock.time_at(UnixMs(9_000), after(4)), UnixMs(3_602_997));
         // The machine's clock was set right: that one counts.
         assert_eq!(
             clock.time_at(UnixMs(9_000_000), after(5)),
