@@ -98,11 +98,9 @@ pub fn run(network: Option<&Network>, replicas: u8, seed: u64) -> anyhow::Result
     let (one, other) = (Host::Replica(1), Host::Replica(2));
     let emulated = links.iter().any(|link| !link.impairment.is_none());
     if let Some(hosts) = &hosts {
-        let free = Impairment::default();
-        hosts.impair(&BTreeMap::from([
-            ((one, other), free),
-            ((other, one), free),
-        ]))?;
+        // If interfaces have a rate, any impaired link would lead all packets through the router.
+        let free = hosts.directions().map(|link| (link, Impairment::default()));
+        hosts.impair(&BTreeMap::from_iter(free))?;
     }
     let direct = Ceiling::find(hosts.as_ref(), mtu)?;
     if let Some(rate) = interface {

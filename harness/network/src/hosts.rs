@@ -160,7 +160,7 @@ impl Hosts {
         self.divert((one.min(other), one.max(other)), true)
     }
 
-    fn directions(&self) -> impl Iterator<Item = (Host, Host)> {
+    pub(crate) fn directions(&self) -> impl Iterator<Item = (Host, Host)> {
         let hosts = self.places.keys();
         let pairs = hosts.flat_map(|from| self.places.keys().map(move |to| (*from, *to)));
         pairs.filter(|(from, to)| from != to)
