@@ -7,6 +7,9 @@ use synod_process::failure::usage;
 
 use crate::word::Word;
 
+/// OmniPaxos may depose a new leader within this many election timeouts.
+pub const SETTLED_TIMEOUTS: u64 = 3;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum System {

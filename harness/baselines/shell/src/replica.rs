@@ -21,6 +21,7 @@ use synod_engine::wire::client::{
 };
 use synod_node::event_loop::Node;
 use synod_node::member::Links;
+use synod_records::system::SETTLED_TIMEOUTS;
 use synod_storage::FileWal;
 
 use crate::network::PeerNetwork;
@@ -30,8 +31,6 @@ use crate::reads::Reads;
 
 /// How long a client should wait that cannot open a session now, in microseconds: as Synod says.
 const OPEN_RETRY_US: u32 = 100_000;
-/// OmniPaxos may depose a new leader within this many election timeouts.
-const SETTLED_TIMEOUTS: u64 = 3;
 /// The time from a refusal by the library until the clients are asked for their requests again.
 const REFUSAL_PAUSE_NS: u64 = 100_000_000;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_engine::config::Timers;
 use synod_node::choices::Consistency;
 use synod_node::replica_file::TimersTable;
-use synod_records::system::{Family, System};
+use synod_records::system::{Family, SETTLED_TIMEOUTS, System};
 
 use super::Plan;
 
@@ -51,7 +51,7 @@ impl Plan {
     /// How long a first leader has to last before it is likely to stay. OmniPaxos often deposes it in one of the next rounds.
     pub fn leader_settled_after(&self) -> Duration {
         match self.subject.system {
-            System::Omnipaxos => Duration::from_millis(3 * self.timeout().least_ms),
+            System::Omnipaxos => Duration::from_millis(SETTLED_TIMEOUTS * self.timeout().least_ms),
             _ => Duration::ZERO,
         }
     }
