@@ -110,7 +110,7 @@ pub use path::{MTU_MIN, mtu_of_paths};
 pub use pem::IdentityError;
 pub use raw::{RawClient, RawDialler};
 pub use renewal::Renewal;
-pub use socket::buffer_caution;
+pub use socket::{buffer_caution, receive_buffer_limit};
 pub use terms::Terms;
 #[doc(hidden)]
 pub use tls::tls_over_tcp;

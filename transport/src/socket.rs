@@ -108,6 +108,13 @@ pub fn buffer_caution() -> Option<String> {
     small_buffers(&socket).ok()?
 }
 
+/// The size of the buffer for what arrives, if this process gets less than it asks for.
+pub fn receive_buffer_limit() -> Option<u64> {
+    let socket = open_large(SocketAddr::from(([127, 0, 0, 1], 0))).ok()?;
+    let bytes = socket.recv_buffer_size().ok()? / 2;
+    (bytes < RECEIVE_BUFFER_BYTES).then_some(bytes as u64)
+}
+
 fn open_large(listen: SocketAddr) -> io::Result<Socket> {
     let socket = open(listen)?;
     socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;

@@ -374,8 +374,8 @@ fn differing_conditions(before: &Collection, after: &Collection) -> Vec<String> 
         values.join(" and ")
     };
     type Told = fn(&RunResult) -> String;
-    let conditions: [(&str, Told); 8] = [
-        ("way of writing the log", |run| run.backend.clone()),
+    let conditions: [(&str, Told); 9] = [
+        ("way of writing the log", |run| run.log_method()),
         ("list of faults", |run| run.fault_labels().join(", ")),
         ("list of settings", |run| run.settings.clone()),
         ("machine", |run| {
@@ -384,6 +384,10 @@ fn differing_conditions(before: &Collection, after: &Collection) -> Vec<String> 
         ("quota of CPU time", |run| {
             let cores = run.machine.cpu_quota_cores;
             cores.map_or("none".into(), |cores| format!("{cores} cores"))
+        }),
+        ("limit on UDP buffers", |run| {
+            let bytes = run.machine.udp_buffer_limit_bytes;
+            bytes.map_or("none".into(), |bytes| format!("{} KiB", bytes >> 10))
         }),
         ("kernel", |run| run.machine.kernel.clone()),
         ("measured seconds", |run| run.seconds.to_string()),

@@ -38,7 +38,7 @@ fn shared(baseline: &RunResult, run: &RunResult) -> Vec<Equality> {
         row("client path", |run| run.client_path.clone()),
         row("batching and settings", |run| run.settings.clone()),
         row("state machine", |run| run.state_machine.clone()),
-        row("log", |run| run.backend.clone()),
+        row("log", |run| run.log_method()),
         row("measured", |run| {
             format!("{} s after {} s", run.seconds, run.warmup_s)
         }),

@@ -73,9 +73,10 @@ fn key(run: &RunResult) -> impl PartialEq + use<> {
             run.surroundings(),
         ),
         (run.commit.clone(), run.machine.conditions()),
+        run.machine.udp_buffer_limit_bytes,
         (
             run.settings.clone(),
-            run.backend.clone(),
+            run.log_method(),
             run.mtu_max,
             run.warmup_s,
         ),
@@ -301,4 +302,21 @@ fn counterpart(cells: &[LoadedCell], index: usize, baseline: &Word<System>) -> O
 fn figures(cells: &[LoadedCell], index: usize, figure: Figure) -> Vec<f64> {
     let runs = cells[index].runs.iter();
     runs.filter_map(|run| figure.of_run(&run.result)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_socket_buffers_set_runs_apart_and_the_race_for_locked_memory_does_not() {
+        let [first, mut second] = ["registered buffers, ", ""].map(|buffers| RunResult {
+            backend: format!("io_uring (direct, {buffers}a sync with each write)"),
+            ..RunResult::default()
+        });
+        assert!(key(&first) == key(&second));
+        second.machine.udp_buffer_limit_bytes = Some(212_992);
+        assert!(key(&first) != key(&second));
+        assert!(second.machine.caveats().concat().contains("208 KiB"));
+    }
 }

@@ -14,7 +14,8 @@ const FREE_BYTES_WARN: u64 = 8 << 30;
 /// As early as a replica warns by itself.
 const CERTIFICATE_S_WARN: u64 = synod_node::certificate_watch::WARN_S;
 const NOFILE_WARN: u64 = 1_024;
-const MEMLOCK_BYTES_WARN: u64 = 8 << 20;
+/// The log's buffers alone take the usual limit of 8 MiB, and newer kernels count the rings too.
+const MEMLOCK_BYTES_WARN: u64 = 16 << 20;
 /// What the transport asks for.
 const SOCKET_BYTES_WARN: u64 = 4 << 20;
 const CLOCK_OFFSET_MS_WARN: f64 = 50.0;

@@ -20,7 +20,7 @@ pub fn open_direct(config: &ReplicaConfig) -> anyhow::Result<DirectNetwork> {
         && let Err(error) = network.use_ring()
     {
         tracing::warn!(
-            "the network works without io_uring, which needs Linux 6.0 and must be allowed (kernel.io_uring_disabled, seccomp): \
+            "the network works without io_uring, which needs Linux 6.0 and must be allowed (kernel.io_uring_disabled, seccomp, ulimit -l): \
              {error}"
         );
     }

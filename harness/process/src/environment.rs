@@ -48,6 +48,8 @@ pub struct Environment {
     pub cpu_quota_cores: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_limit_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub udp_buffer_limit_bytes: Option<u64>,
     pub governor: String,
     pub data: Disk,
     pub rustc: String,
@@ -97,6 +99,7 @@ impl Environment {
             memory_bytes,
             cpu_quota_cores: groups.cpu_quota_cores(),
             memory_limit_bytes: memory_limit.filter(|bytes| *bytes < memory_bytes),
+            udp_buffer_limit_bytes: None,
             governor: line("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
             data: Disk::of(data),
             rustc: build.rustc.into(),
@@ -137,6 +140,13 @@ impl Environment {
         if let Some(cores) = self.cpu_quota_cores {
             caveats.push(format!(
                 "a control group allows {cores} cores: beyond that everything stands still for a while, which shows in the tails"
+            ));
+        }
+        if let Some(bytes) = self.udp_buffer_limit_bytes {
+            caveats.push(format!(
+                "UDP buffers are limited to {} KiB, which slows QUIC under heavy loads, but not TCP: \
+                 use `sysctl -w net.core.rmem_max=4194304 net.core.wmem_max=4194304`",
+                bytes >> 10
             ));
         }
         let calibrated = self.calibration.iter().flat_map(|it| &it.problems);

@@ -165,6 +165,7 @@ pub fn calibrated_machine(data: &Path, results: &Path) -> Environment {
     let machine = Environment::look(data);
     Environment {
         calibration: Calibration::newest(results, &machine),
+        udp_buffer_limit_bytes: synod_transport::receive_buffer_limit(),
         ..machine
     }
 }

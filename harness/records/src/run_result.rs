@@ -330,6 +330,12 @@ impl RunResult {
         faults.chain(surge).chain(self.links.clone()).collect()
     }
 
+    /// How the log was written. Replicas on one machine compete for their user's locked memory, so it is chance which of them could
+    /// register its buffers.
+    pub fn log_method(&self) -> String {
+        self.backend.replace("registered buffers, ", "")
+    }
+
     /// The faults as they were asked for, with their times and amounts.
     pub fn fault_labels(&self) -> Vec<String> {
         self.faults.iter().map(FaultReport::label).collect()

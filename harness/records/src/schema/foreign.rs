@@ -23,6 +23,9 @@ pub struct Environment {
     /// The memory that it allows, if that is less than the machine has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     memory_limit_bytes: Option<u64>,
+    /// The receive buffer of a UDP socket, if the system grants less than the transport asks for. The hosts of an inventory have `rmem_max_bytes` instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    udp_buffer_limit_bytes: Option<u64>,
     /// The frequency governor of the processor.
     governor: String,
     /// The disk that the replicas write to.
