@@ -351,6 +351,8 @@ fn surviving_config(identity: &Identity, seed: Option<Seed>) -> EndpointConfig {
     let mut config = EndpointConfig::new(Arc::new(key));
     config.supported_versions(vec![QUIC_VERSION]);
     config.cid_generator(move || Box::new(ConnectionIds::new(ids.clone(), seed)));
+    // By default, all callers together would get fifty resets a second. Each is shorter than the packet that it answers.
+    config.min_reset_interval(Duration::ZERO);
     config
 }
 

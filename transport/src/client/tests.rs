@@ -74,9 +74,15 @@ fn calling(identity: Identity, mtu_max: u16) -> ClientConfig {
     }
 }
 
+fn started(config: &TransportConfig, counters: &Arc<Counters>, now: Instant) -> Endpoint {
+    let paths = Paths::new(config.mtu_max, Arc::default(), |_| None);
+    Endpoint::new(config, counters, (paths, false, None), now).expect("it starts")
+}
+
 /// One replica and the clients of one host.
 struct World {
     replica: Endpoint,
+    config: TransportConfig,
     counters: Arc<Counters>,
     /// How long a packet takes.
     delay: Duration,
@@ -120,11 +126,10 @@ impl World {
             terms: Terms::default(),
             seed: 1,
         };
-        let paths = Paths::new(mtu_max, Arc::default(), |_| None);
-        let replica = Endpoint::new(&config, &counters, (paths, false, None), origin);
         let calling = calling(client, mtu_max);
         World {
-            replica: replica.expect("it starts"),
+            replica: started(&config, &counters, origin),
+            config,
             counters,
             delay,
             busy_until: Duration::ZERO,

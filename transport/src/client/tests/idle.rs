@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{REPLICA, World};
+use super::{REPLICA, World, started};
 use crate::endpoint::{CLIENT_IDLE_TIMEOUT, CLIENT_KEEP_ALIVE, CROWD_FROM, CROWD_IDLE_TIMEOUT};
 
 const CLIENTS: usize = 2 * CROWD_FROM;
@@ -26,6 +26,13 @@ fn pass_without_replica(world: &mut World, time: Duration) {
         world.turn_of_clients();
         world.datagrams.clear();
         world.now += Duration::from_millis(50);
+    }
+}
+
+fn doubt_leader(world: &mut World) {
+    for at in 0..CLIENTS {
+        let clients = world.clients.clients(at);
+        clients.change(|core| core.doubt_leader(clients.now(), Some(REPLICA)));
     }
 }
 
@@ -66,10 +73,18 @@ fn a_client_of_a_crowd_soon_gives_up_a_replica_that_does_not_answer() {
 #[test]
 fn a_client_of_a_crowd_soon_gives_up_a_leader_that_has_taken_its_request_and_died() {
     let mut world = crowd();
-    for at in 0..CLIENTS {
-        let clients = world.clients.clients(at);
-        clients.change(|core| core.doubt_leader(clients.now(), Some(REPLICA)));
-    }
+    doubt_leader(&mut world);
     pass_without_replica(&mut world, 2 * CLIENT_IDLE_TIMEOUT);
     assert_eq!(world.clients.connected(), 0);
+}
+
+/// No closed port has told them, so each needs a stateless reset of its own.
+#[test]
+fn a_whole_crowd_learns_at_once_that_its_replica_has_restarted() {
+    let mut world = crowd();
+    world.replica = started(&world.config, &world.counters, world.origin + world.now);
+    doubt_leader(&mut world);
+    pass(&mut world, Duration::from_secs(1));
+    let returned = world.counters.gateway_accepted.get() as usize - CLIENTS;
+    assert_eq!(returned, CLIENTS);
 }
