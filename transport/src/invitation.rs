@@ -2,7 +2,8 @@
 //!
 //! The ids decide which of two replicas dials, and that one may not know the other's address: it is older than the other, whose id was
 //! used before. An *invitation* is a handshake in the other direction, which ends as soon as a certificate has shown who calls. The
-//! peer then dials the address that it came from. So a link never has two connections that compete.
+//! peer then dials the address that it came from. So a link never has two connections that compete. If the peer believes that it
+//! is connected, it probes that connection instead (`docs/decisions/76-far-reads-and-returns.md`).
 
 use std::time::Duration;
 

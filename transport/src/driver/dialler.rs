@@ -28,6 +28,8 @@ pub struct Dialler {
     earlier_calls: Vec<usize>,
     /// When the next attempt is due. `None` if there is a connection.
     next: Option<Instant>,
+    /// The call that was answered, until its connection ends.
+    connection: Option<usize>,
     pause: Duration,
     /// No invitation is followed before this time.
     invitations_from: Instant,
@@ -44,6 +46,7 @@ impl Dialler {
             calls: Vec::new(),
             earlier_calls: Vec::new(),
             next: Some(now),
+            connection: None,
             pause: timeout / CALLS_AT_A_TIME,
             invitations_from: now,
         }
@@ -76,7 +79,8 @@ impl Dialler {
 
     /// The peer has invited a call to this address. Returns whether to make one, beside those that are due anyway.
     pub fn follows_invitation(&mut self, address: SocketAddr, now: Instant) -> bool {
-        let is_new = !self.addresses.iter().any(|known| same(*known, address));
+        let tried = self.addresses.get(self.at);
+        let is_new = tried.is_none_or(|tried| !same(*tried, address));
         let follows = is_new && !self.is_connected() && now >= self.invitations_from;
         if follows {
             self.invitations_from = now + self.pause;
@@ -91,7 +95,7 @@ impl Dialler {
 
     /// One of the calls was answered. Returns the others, which are no longer needed.
     pub fn answered(&mut self, connection: usize) -> Vec<usize> {
-        self.next = None;
+        (self.next, self.connection) = (None, Some(connection));
         let mut others = std::mem::take(&mut self.calls);
         others.append(&mut self.earlier_calls);
         others.retain(|call| *call != connection);
@@ -111,6 +115,11 @@ impl Dialler {
     /// Whether a call was answered, and its connection has not ended.
     pub fn is_connected(&self) -> bool {
         self.next.is_none()
+    }
+
+    /// That connection.
+    pub fn connection(&self) -> Option<usize> {
+        self.connection
     }
 
     /// Everything has been exchanged with the peer.
@@ -133,7 +142,7 @@ impl Dialler {
             }
             delay = self.backoff.next(delay_max);
         }
-        self.next = Some(now + delay);
+        (self.next, self.connection) = (Some(now + delay), None);
     }
 
     /// After a timeout the next attempt follows soon, so that a restarted peer is found quickly.

@@ -2,6 +2,7 @@
 
 mod fragments;
 mod hints;
+mod returns;
 mod timers;
 mod world;
 

@@ -268,10 +268,11 @@ impl Connection {
         }
     }
 
-    /// Asks for a sign of life that can be told from earlier ones. There is none during the handshake.
+    /// Asks for a sign of life that can be told from earlier ones, even if the window is full. There is none during the handshake.
     pub fn probe(&mut self) -> Option<Probe> {
-        self.ping();
-        let first_packet = self.established.as_ref()?.keys.next_number();
+        let established = self.established.as_mut()?;
+        established.recovery.owe_probe();
+        let first_packet = established.keys.next_number();
         Some(Probe { first_packet })
     }
 

@@ -57,7 +57,7 @@ pub struct Recovery {
     reordering: Option<Box<Reordering>>,
     /// See [`Recovery::is_lossy`].
     lossy_until: Time,
-    /// The timeouts since the last acknowledgement, and the probes that are owed for them.
+    /// The timeouts since the last acknowledgement, and the probes that are owed.
     timeouts: u32,
     probes: u8,
     /// How long the other side may delay an acknowledgement.
@@ -171,8 +171,8 @@ impl Recovery {
         self.sent.len() >= self.sent_max
     }
 
-    /// Whether there is room for the probes that go to a new address, beside those that went to the former one in vain.
-    pub fn may_move(&self) -> bool {
+    /// Whether there is room for probes that no timeout calls for, such as those to a new address.
+    pub fn has_room_for_probes(&self) -> bool {
         self.sent.len() < self.sent_max + SENT_PROBES_MAX / 2
     }
 
@@ -209,6 +209,11 @@ impl Recovery {
         let is_due = self.probes > 0;
         self.probes -= u8::from(is_due);
         is_due
+    }
+
+    /// A probe leaves now, however full the window is.
+    pub fn owe_probe(&mut self) {
+        self.probes = self.probes.max(u8::from(self.has_room_for_probes()));
     }
 
     /// A packet has left that has to be acknowledged.

@@ -281,6 +281,12 @@ impl Endpoint {
         let dialler = link.dialler.as_mut().expect("it does not dial this one");
         if dialler.follows_invitation(address, self.now) {
             self.dial(peer, address);
+        } else if let Some(at) = dialler.connection()
+            && let Some(connection) = self.connections.get_mut(at)
+        {
+            // The invitation may be older than the connection. If it is not, the peer answers any packet with a reset.
+            connection.quic.probe();
+            self.connections.note_output(at);
         }
     }
 

@@ -170,7 +170,7 @@ impl Established {
 
     fn move_on(&mut self, now: Time, token: u64) {
         // Each move sends probes, whatever the window says. A caller that acknowledges nothing must not pile them up.
-        if self.recovery.may_move()
+        if self.recovery.has_room_for_probes()
             && let Some(passed) = self.rare.challenge.take_if(|it| it.token == token)
         {
             let former = std::mem::replace(&mut self.remote, passed.to);

@@ -22,7 +22,7 @@ const GAP_PACKETS: u64 = 1;
 enum Purpose {
     /// There is something to say, and room for it on the path.
     Contents,
-    /// An acknowledgement is overdue. This packet is small, in case large ones no longer arrive.
+    /// An acknowledgement is overdue, or the connection is in doubt. This packet is small, in case large ones no longer arrive.
     Probe,
     /// An acknowledgement can wait no longer.
     Ack,

@@ -1,0 +1,51 @@
+//! How soon a link returns when only one side knows that it is gone.
+
+use std::time::Duration;
+
+use synod_engine::ids::ReplicaId;
+use synod_engine::wire::Lane;
+
+use super::world::{World, address};
+use super::{SECOND, millis};
+
+fn lose_everything(world: &mut World, time: Duration) {
+    world.path.lost_percent = 100;
+    world.run(time, false);
+    world.path.lost_percent = 0;
+}
+
+/// The caller has completed TLS, and calls no more. The other side has given up.
+#[test]
+fn a_link_comes_up_soon_after_the_end_of_a_handshake_was_lost() {
+    let mut world = World::new(2, 24);
+    world.run(world.path.delay * 3 / 2, false);
+    lose_everything(&mut world, millis(1_050));
+    world.run(millis(700), false);
+    world.expect_links();
+}
+
+/// The pause is measured as a round trip, which prolongs all timeouts, and a full window holds back every sign of life.
+#[test]
+fn a_link_returns_soon_after_a_long_pause_of_its_caller() {
+    let mut world = World::new(2, 25);
+    world.run(SECOND, false);
+    world.send_frame(0, 1, Lane::Data, 4_000_000);
+    world.run(world.path.delay * 3 / 2, false);
+    world.stop(1);
+    world.wait(5 * SECOND);
+    world.run(SECOND, false);
+    world.start(1);
+    world.run(SECOND, false);
+    world.expect_links();
+}
+
+#[test]
+fn an_invitation_spares_the_wait_for_the_dead_addresses_of_a_name() {
+    let mut world = World::new(2, 26);
+    let name = "replica-2.test:7000".parse().expect("a name");
+    world.start_with(0, |config| config.peers[0].1 = name);
+    let addresses = [7, 8, 1].map(address).to_vec();
+    world.endpoint(0).resolved(ReplicaId(2), Ok(addresses));
+    world.run(millis(900), false);
+    world.expect_links();
+}
