@@ -23,6 +23,7 @@ pub mod offers;
 pub mod optional_downloads;
 pub mod persist;
 pub mod preference;
+pub mod question_pace;
 pub mod read_index;
 pub mod references;
 pub mod repair;

@@ -242,6 +242,7 @@ impl Replica {
                 deadline = deadline.min(other);
             }
         };
+        or(self.read_questions.pace.deadline());
         match &self.role {
             Role::Follower => or(self.catch_up_deadline()),
             Role::Candidate(candidate) => or(Some(candidate.deadline(timers))),
@@ -250,6 +251,7 @@ impl Replica {
                 or(leader.gathering.deadline());
                 or(leader.linger.deadline());
                 or(leader.throttle.deadline());
+                or(leader.confirmations.pace.deadline());
                 or(self.persist.stall_at(timers.disk_stall_ns));
                 or(self.leases.others_until());
             }

@@ -8,16 +8,15 @@
 //! [`crate::paxos::held`].) Therefore its state is recent enough for every query that was taken in
 //! before the question.
 //!
-//! Queries that come together share one question, and the next one is asked when most earlier ones are answered. So the
+//! Queries that come together share one question, and only so many are asked ([`crate::paxos::question_pace`]). So the
 //! more queries there are, the less each of them costs.
 
 use crate::config::Config;
-use crate::ids::{REPLICAS_MAX, ReplicaId, Time};
+use crate::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet, Time};
+use crate::paxos::question_pace::{OPEN_MAX, QuestionPace};
 use crate::paxos::read_index::PendingReads;
+use crate::paxos::round_trips::RoundTrips;
 use crate::quorum::highest;
-
-/// Questions that may be open: one is answered while the next one travels.
-const OPEN_MAX: u64 = 2;
 
 /// The questions of one leader, numbered from 1.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +25,7 @@ pub struct Confirmations {
     asked: u64,
     /// Whether something waits for the next one.
     is_wanted: bool,
+    pub pace: QuestionPace,
     /// The last question that each replica has answered, which answers the earlier ones as well.
     answered: [u64; REPLICAS_MAX as usize + 1],
     /// When those questions were asked first that may be open.
@@ -50,14 +50,26 @@ impl Confirmations {
     }
 
     /// The question to ask now, if there is one.
-    pub fn ask(&mut self, now: Time, config: &Config) -> Option<u64> {
-        if !self.is_wanted || self.asked - self.confirmed(config) >= OPEN_MAX {
+    pub fn ask(&mut self, now: Time, round_trips: &RoundTrips, config: &Config) -> Option<u64> {
+        if !self.is_wanted {
+            return None;
+        }
+        let open = self.asked - self.confirmed(config);
+        let answer_ns = round_trips.quorum_ns(self.answering(config), config);
+        if !self.pace.lets_go(now, open, answer_ns, config) {
             return None;
         }
         self.is_wanted = false;
         self.asked += 1;
         self.asked_at[(self.asked % OPEN_MAX) as usize] = now;
         Some(self.asked)
+    }
+
+    /// Those who have answered the last confirmed question. If a near acceptor is down, a far one is among them.
+    fn answering(&self, config: &Config) -> ReplicaSet {
+        let confirmed = self.confirmed(config);
+        let has_answered = |voter: &ReplicaId| self.answered[usize::from(voter.0)] >= confirmed;
+        config.voters.iter().filter(has_answered).collect()
     }
 
     /// A quorum has answered this question. The lease counts from when it was asked, not from now: the answers may have been under

@@ -9,11 +9,10 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::{ReplicaId, Slot};
+use crate::config::Config;
+use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::ReadQuestion;
-
-/// Questions of one replica that may be open: one is answered while the next one travels.
-const OPEN_MAX: usize = 2;
+use crate::paxos::question_pace::{OPEN_MAX, QuestionPace};
 
 /// The questions that this replica asks, numbered from 1.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +22,7 @@ pub struct ReadQuestions {
     answered: u64,
     /// Whether something waits for the next one.
     is_wanted: bool,
+    pub pace: QuestionPace,
 }
 
 impl ReadQuestions {
@@ -36,16 +36,19 @@ impl ReadQuestions {
         self.is_wanted = true;
     }
 
-    /// Whether there is a question to ask now.
-    pub fn is_due(&self) -> bool {
-        self.is_wanted && self.asked - self.answered < OPEN_MAX as u64
+    pub fn is_wanted(&self) -> bool {
+        self.is_wanted
     }
 
-    /// Asks the next question.
-    pub fn ask(&mut self) -> u64 {
+    /// Asks the next question, unless it has to wait. The network needs `answer_ns` for it.
+    pub fn ask(&mut self, now: Time, answer_ns: u64, config: &Config) -> Option<u64> {
+        let open = self.asked - self.answered;
+        if !self.pace.lets_go(now, open, answer_ns, config) {
+            return None;
+        }
         self.is_wanted = false;
         self.asked += 1;
-        self.asked
+        Some(self.asked)
     }
 
     /// The last question, if it is still open. It or its answer may be lost, or the leader may have changed.
@@ -89,7 +92,7 @@ impl PendingReads {
         if known.any(|known| known.question == read.question) {
             return false;
         }
-        if self.0.iter().filter(of_sender).count() >= OPEN_MAX {
+        if self.0.iter().filter(of_sender).count() >= OPEN_MAX as usize {
             let oldest = self.0.iter().position(|known| known.from == read.from);
             self.0.remove(oldest.expect("just counted"));
         }

@@ -3,7 +3,8 @@
 //! Nothing about safety depends on this. It only decides whom to ask, how long to wait, how much to send, and who wins a tie.
 
 use crate::config::Config;
-use crate::ids::{REPLICAS_MAX, ReplicaId};
+use crate::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet};
+use crate::quorum::highest;
 use crate::seams::RoundTrip;
 
 /// Shorter round trips limit no transfer, and on a busy machine their differences are mostly noise.
@@ -35,6 +36,12 @@ impl RoundTrips {
     /// The shortest one.
     pub fn ns(&self, peer: ReplicaId) -> u64 {
         self.get(peer).shortest_ns.min(LONGEST_NS)
+    }
+
+    /// That of the nearest quorum among these voters.
+    pub fn quorum_ns(&self, voters: ReplicaSet, config: &Config) -> u64 {
+        let nearness = |voter| LONGEST_NS - self.ns(voter);
+        LONGEST_NS - highest(voters, config.quorums.accept, nearness)
     }
 
     /// How long a message to or from this peer may take because the window of their link still has to grow.

@@ -34,9 +34,13 @@ impl Replica {
     /// Asks once for all queries that were taken in during this turn. Not while a successor takes over: that would have to
     /// wait for the lease that the answers give.
     pub(super) fn ask_for_confirmation(&mut self, now: Time, out: &mut Output) {
-        if let Role::Leader(leader) = &mut self.role
-            && !leader.handover.is_some_and(|handover| handover.is_asked)
-            && let Some(number) = leader.confirmations.ask(now, &self.config)
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        leader.confirmations.pace.end_wait();
+        let round_trips = &self.election.round_trips;
+        if !leader.handover.is_some_and(|handover| handover.is_asked)
+            && let Some(number) = leader.confirmations.ask(now, round_trips, &self.config)
         {
             let ballot = leader.ballot;
             let question = Message::Confirm(Confirmation { ballot, number });

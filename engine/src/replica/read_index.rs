@@ -35,10 +35,15 @@ impl Replica {
 
     /// Asks once for all queries that were taken in during this turn.
     pub(super) fn ask_for_read_index(&mut self, now: Time, out: &mut Output) {
-        if self.read_questions.is_due()
+        self.read_questions.pace.end_wait();
+        // The leader's quorum is taken to be as far from it as this replica's is from here.
+        let (round_trips, config) = (&self.election.round_trips, &self.config);
+        let answer_ns =
+            |leader| round_trips.ns(leader) + round_trips.quorum_ns(config.voters, config);
+        if self.read_questions.is_wanted()
             && let Some(leader) = self.leader_to_ask(now)
+            && let Some(number) = self.read_questions.ask(now, answer_ns(leader), config)
         {
-            let number = self.read_questions.ask();
             self.counters.read_indexes_asked += 1;
             self.send_read_question(leader, number, out);
         }

@@ -151,14 +151,14 @@ fn a_leader_does_not_answer_with_what_was_confirmed_for_earlier_queries() {
 #[test]
 fn a_leader_keeps_the_newest_questions_of_each_replica() {
     let (mut one, own) = One::established(config(3));
-    for number in 1..=4 {
+    for number in 1..=26 {
         one.receive(3, question(5, number));
     }
     one.receive(2, question(6, 1));
     let mut answered = one.receive(2, confirmed(own, 2));
     answered.extend(one.receive(2, confirmed(own, 3)));
     let commit_index = one.replica.commit_index().0;
-    for (to_whom, life, number) in [(3, 5, 3), (3, 5, 4), (2, 6, 1)] {
+    for (to_whom, life, number) in [(3, 5, 3), (3, 5, 26), (2, 6, 1)] {
         let answer = to(&[to_whom], read_index(life, number, own, commit_index));
         assert!(answered.contains(&answer), "{answered:?}");
     }

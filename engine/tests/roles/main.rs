@@ -17,6 +17,7 @@ mod driver;
 mod early_answers;
 mod election;
 mod failover;
+mod far_reads;
 mod fetches;
 mod flow;
 mod follower_reads;

@@ -28,7 +28,7 @@ pub const BUGS: &[Bug] = &[
         &[edit(
             REPLICA,
             "«self.on_confirmed(from, confirmed, out)»",
-            "{ if let Role::Leader(leader) = &mut self.role { leader.confirmations.asked_at = [now; 2]; } self.on_confirmed(from, confirmed, out) }",
+            "{ if let Role::Leader(leader) = &mut self.role { leader.confirmations.asked_at.fill(now); } self.on_confirmed(from, confirmed, out) }",
         )],
     ),
     Bug::blind(

@@ -90,7 +90,11 @@ pub const BUGS: &[Bug] = &[
             TRANSPORT,
             "a_caller_that_keeps_moving_and_acknowledges_nothing_is_not_followed_for_ever",
         ),
-        &[edit(RECEIVE, "if «self.recovery.may_move()» &&", "true")],
+        &[edit(
+            RECEIVE,
+            "if «self.recovery.has_room_for_probes()» &&",
+            "true",
+        )],
     ),
     Bug::tested(
         "large packets vanish for ever",
