@@ -212,6 +212,7 @@ impl Replica {
         self.end_wait_for_leases(now, out);
         self.propose_recovered(now, out);
         self.settle_lease_terms(now, out);
+        self.readmit_waiting(now, out);
         self.propose_batches(now, out);
         self.settle_voters(now, out);
         self.serve_lagging(now, out);

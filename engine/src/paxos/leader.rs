@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 
 use crate::batch::Batcher;
 use crate::config::Config;
+use crate::entry::Readmission;
 use crate::flow::Flow;
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::Value;
@@ -64,6 +65,8 @@ pub struct Leader {
     pub throttle: Throttle,
     pub confirmations: Confirmations,
     pub held: HeldByAll,
+    /// A readmission for which the window had no room, and the commit index of its replica.
+    pub readmission: Option<(Readmission, Slot)>,
     /// Present while this leader hands over and takes nothing in.
     pub handover: Option<Handover>,
     /// When it gives way to the preferred leader, if that is another one.
@@ -104,6 +107,7 @@ impl Leader {
             throttle: Throttle::default(),
             confirmations: Confirmations::default(),
             held: HeldByAll::default(),
+            readmission: None,
             handover: None,
             yields_at: now.plus(YIELD_AFTER_NS),
             excused_until: now,

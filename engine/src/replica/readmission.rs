@@ -71,13 +71,24 @@ impl Replica {
         if !news || !self.config.voters.contains(replica) || !self.serves() || is_open {
             return;
         }
-        let has_room = match &self.role {
-            Role::Leader(leader) => leader.has_room(&self.config),
-            Role::Follower | Role::Candidate(_) => false,
+        let Role::Leader(leader) = &mut self.role else {
+            return;
         };
-        if has_room && self.persist.has_room() {
+        // Like a long batch, it has no need to grow.
+        if leader.has_room_for(usize::MAX, &self.config) && self.persist.has_room() {
             self.counters.readmissions_proposed += 1;
             self.propose(now, readmission.encode(), out);
+        } else {
+            leader.readmission = Some((readmission, held));
+        }
+    }
+
+    /// Under full load, batches would take all room before the next heartbeat. This is as safe as a heartbeat that arrives late.
+    pub(super) fn readmit_waiting(&mut self, now: Time, out: &mut Output) {
+        if let Role::Leader(leader) = &mut self.role
+            && let Some((waiting, held)) = leader.readmission.take()
+        {
+            self.readmit(now, waiting.replica, waiting.incarnation, held, out);
         }
     }
 

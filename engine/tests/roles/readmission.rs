@@ -232,14 +232,16 @@ fn who_does_not_serve_readmits_nobody() {
 }
 
 #[test]
-fn a_readmission_waits_for_room_like_any_proposal() {
-    let (mut one, own) = One::established(config(3));
-    // The window holds two slots.
-    one.step(Input::Entry(request(10).into()));
-    one.step(Input::Entry(request(10).into()));
+fn a_readmission_takes_the_next_place_in_a_full_window() {
+    let mut config = config(3);
+    config.limits.window_slots_max = 3;
+    let (mut one, own) = One::established(config);
+    for _ in 0..5 {
+        one.step(Input::Entry(request(140_000).into()));
+    }
     assert_eq!(one.receive(3, readmitting(7)), []);
     one.receive(2, accepted(own, 2));
-    assert_eq!(one.receive(3, readmitting(7)).len(), 1);
+    assert_eq!(one.count(metrics::READMISSIONS_PROPOSED), 1);
 }
 
 #[test]
@@ -264,8 +266,7 @@ fn a_readmission_waits_for_the_disk_like_any_proposal() {
         acknowledge(&mut one);
     }
     assert_eq!(one.receive(5, readmitting(7)), []);
-    one.disk();
-    assert_eq!(one.receive(5, readmitting(7)).len(), 1);
+    assert_eq!(one.disk().len(), 1);
 }
 
 #[test]
