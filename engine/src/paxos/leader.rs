@@ -172,7 +172,12 @@ impl Leader {
 
     /// The same for a value of this length. A long one has no need to grow, and only waits for room in bytes.
     pub fn has_room_for(&self, bytes: usize, config: &Config) -> bool {
-        let slots = self.flow.window_slots(bytes, config);
+        // Clients that were told of a slot do not wait for the disks, so their next commands should not either.
+        let told = self.in_flight.front().map_or(0, |oldest| {
+            self.held.told().next().0.saturating_sub(oldest.slot.0)
+        });
+        let slots =
+            (self.flow.window_slots(bytes, config) + told).min(config.limits.window_slots_max);
         let bytes_max = config.limits.window_bytes_max;
         self.change.is_none()
             && self.in_flight_slots() < slots

@@ -123,9 +123,25 @@ fn another_replica_reads_only_when_what_clients_know_is_chosen() {
     assert!(answered.contains(&answer), "{answered:?}");
 }
 
+#[test]
+fn a_slot_that_all_hold_makes_room_for_the_next_one() {
+    let (mut one, own) = proposing(3);
+    let slots_max = one.config.limits.window_slots_max;
+    for slot in 2..slots_max + 10 {
+        for peer in [2, 3] {
+            one.receive(peer, held(own, slot));
+        }
+        one.input(Input::Entry(request(10).into()));
+        one.step(Input::WantHeld);
+    }
+    assert_eq!(one.replica.told(), Slot(1 + slots_max));
+}
+
 /// A client with a session.
 fn client() -> (Lone, SessionId) {
-    let mut lone = Lone::established();
+    let mut config = config(1);
+    config.timers.lease.interval_ns = 100 * MS;
+    let mut lone = Lone::with(config).until_established();
     lone.turn(vec![ClientMessage::Open { token: 5 }]);
     match lone.turn(Vec::new())[..] {
         [ServerMessage::Opened { session, .. }] => (lone, session),
