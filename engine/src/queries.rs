@@ -94,6 +94,8 @@ pub struct Counters {
 pub enum Wait {
     /// They are answered from whatever this replica has applied.
     Nothing,
+    /// This leader has a lease, and only has to apply what clients have been told of.
+    Apply,
     /// A quorum has to confirm this leader.
     Confirmation(Confirmation),
     /// The leader has to answer this question, and this replica has to apply as much as it says.
@@ -141,6 +143,7 @@ impl QueryQueue {
         };
         match wait {
             Wait::Nothing => self.ready.push(run),
+            Wait::Apply => self.unconfirmed.push_back((self.confirmed, run)),
             Wait::Confirmation(confirmation) => self.unconfirmed.push_back((confirmation, run)),
             Wait::ReadIndex(following) => self.following.push_back((following, run)),
         }

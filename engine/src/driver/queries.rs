@@ -28,7 +28,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             queries: Bytes::copy_from_slice(&queries.queries),
             ..queries
         };
-        if mode == ReadMode::Lease && wait == Wait::Nothing {
+        let is_leased = mode == ReadMode::Lease && matches!(wait, Wait::Nothing | Wait::Apply);
+        if is_leased {
             self.queries.counters.leased += u64::from(queries.count);
         }
         self.queries.told = self.replica.told();
@@ -37,10 +38,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         let input = match wait {
             // The next queries find a new lease before this one ends.
-            Wait::Nothing if mode == ReadMode::Lease && self.replica.lease_is_old(now) => {
-                Input::Query
-            }
-            Wait::Nothing => return,
+            _ if is_leased && self.replica.lease_is_old(now) => Input::Query,
+            Wait::Nothing | Wait::Apply => return,
             Wait::Confirmation(_) => Input::Query,
             Wait::ReadIndex(_) => Input::QueryOfFollower,
         };
@@ -59,8 +58,11 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         let may_answer = self.serves() || is_for_leader && self.replica.awaits_leases();
         if let Some(confirmation) = confirmation.filter(|_| may_answer) {
             let has_seen_all = self.replica.told() <= self.state.applied();
-            if mode == ReadMode::Lease && self.replica.has_lease(now) && has_seen_all {
-                return Ok(Wait::Nothing);
+            if mode == ReadMode::Lease && self.replica.has_lease(now) {
+                return Ok(match has_seen_all {
+                    true => Wait::Nothing,
+                    false => Wait::Apply,
+                });
             }
             return Ok(Wait::Confirmation(confirmation));
         }

@@ -13,7 +13,7 @@ use synod_engine::wire::client::{ClientMessage, Queries, ReadMode, Request, Serv
 use super::ballot;
 use super::follower_reads::{confirmed, question, read_index};
 use super::lone::Lone;
-use super::one::{One, accept, accepted, config, promise, request, to, value};
+use super::one::{MS, One, accept, accepted, config, promise, request, to, value};
 
 pub fn held(ballot: Ballot, through: u64) -> Message {
     Message::Held(Held {
@@ -169,6 +169,16 @@ fn put(session: SessionId) -> [ClientMessage; 2] {
     ]
 }
 
+fn get(mode: ReadMode) -> ClientMessage {
+    ClientMessage::Queries(Queries {
+        mode,
+        token: 9,
+        first: CommandNumber(1),
+        count: 1,
+        queries: run(&KvCommand::Get { key: b"k" }),
+    })
+}
+
 fn run(command: &KvCommand<'_>) -> Bytes {
     let command = command.encode().expect("the key is short");
     let length = (command.len() as u32).to_le_bytes();
@@ -185,21 +195,26 @@ fn a_client_is_told_before_the_disk_has_it_and_its_query_waits_for_that() {
     assert_eq!((session, end), (own, CommandNumber(2)));
     assert_eq!(slot, lone.driver.state().applied().next());
     assert_eq!(lone.driver.state().machine.len(), 0);
-    let query = ClientMessage::Queries(Queries {
-        mode: ReadMode::Quorum,
-        token: 9,
-        first: CommandNumber(1),
-        count: 1,
-        queries: run(&KvCommand::Get { key: b"k" }),
-    });
     lone.disk_hangs = true;
-    assert_eq!(lone.turn(vec![query]), []);
+    assert_eq!(lone.turn(vec![get(ReadMode::Quorum)]), []);
     lone.disk_hangs = false;
     let answers = lone.turn(Vec::new());
     let [ServerMessage::Replies(_), ServerMessage::Answers(answers)] = &answers[..] else {
         panic!("{answers:?}");
     };
     assert_eq!(answers.applied, slot);
+}
+
+#[test]
+fn with_a_lease_such_a_query_needs_no_confirmation() {
+    let (mut lone, session) = client();
+    lone.turn(vec![get(ReadMode::Lease)]);
+    lone.turn(put(session).to_vec());
+    lone.disk_hangs = true;
+    assert_eq!(lone.turn(vec![get(ReadMode::Lease)]), []);
+    lone.disk_hangs = false;
+    assert_eq!(lone.turn(Vec::new()).len(), 2);
+    assert_eq!(lone.count(metrics::CONFIRMATIONS), 1);
 }
 
 #[test]

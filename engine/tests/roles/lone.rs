@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use synod_engine::config::Config;
 use synod_engine::driver::Driver;
 use synod_engine::ids::{ClientId, Time};
 use synod_engine::machine::KvMachine;
@@ -26,7 +27,11 @@ const CLIENT: ClientId = ClientId(1);
 
 impl Lone {
     pub fn new() -> Lone {
-        let recovery = Recovery::new(config(1), KvMachine::default());
+        Lone::with(config(1))
+    }
+
+    pub fn with(config: Config) -> Lone {
+        let recovery = Recovery::new(config, KvMachine::default());
         let driver = recovery.start(
             Time(0),
             DiskHandle::default(),
@@ -42,12 +47,15 @@ impl Lone {
     }
 
     pub fn established() -> Lone {
-        let mut lone = Lone::new();
-        while !lone.driver.replica().serves() {
-            lone.turn(Vec::new());
+        Lone::new().until_established()
+    }
+
+    pub fn until_established(mut self) -> Lone {
+        while !self.driver.replica().serves() {
+            self.turn(Vec::new());
         }
-        lone.turn(Vec::new());
-        lone
+        self.turn(Vec::new());
+        self
     }
 
     pub fn turn(&mut self, messages: Vec<ClientMessage>) -> Vec<ServerMessage> {
