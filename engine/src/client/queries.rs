@@ -15,6 +15,8 @@ pub struct PendingQueries {
     cursor: CommandNumber,
     /// The last answer that came before those that precede it, as long as they are missing.
     overtaker: Option<CommandNumber>,
+    /// The queries from this one on had not been sent yet when the others were last repeated because of that.
+    repeated_below: CommandNumber,
     paused_until: Option<Time>,
     /// The last time that answers came back, or when sending started, or starts again.
     waiting_since: Time,
@@ -29,6 +31,7 @@ impl PendingQueries {
             runs: Runs::new(first, request_bytes_max),
             cursor: first,
             overtaker: None,
+            repeated_below: first,
             paused_until: None,
             waiting_since: Time::default(),
             refused_since: None,
@@ -85,7 +88,7 @@ impl PendingQueries {
             // Answers with rising numbers belong to one round of queries, and that is repeated only once.
             let before = self.overtaker.replace(answers.first);
             if before.is_none_or(|before| answers.first <= before) {
-                self.cursor = acknowledged;
+                self.repeat();
             }
             return None;
         }
@@ -144,6 +147,15 @@ impl PendingQueries {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
         self.overtaker.take_if(|number| *number < end);
+        if self.overtaker.is_some() && end >= self.repeated_below {
+            // That query was sent only once, so no second answer will come.
+            self.repeat();
+        }
+    }
+
+    fn repeat(&mut self) {
+        self.repeated_below = self.repeated_below.max(self.cursor);
+        self.cursor = self.runs.acknowledged();
     }
 
     /// When the next deadline or pause ends.

@@ -214,6 +214,22 @@ fn queries_are_repeated_once_however_many_answers_overtake_the_first() {
     assert_eq!(repeats(&[1, 2, 3, 4, 6, 7]), [6]);
 }
 
+#[test]
+fn a_query_that_came_after_a_repetition_is_repeated_too_if_its_answer_was_dropped() {
+    let (mut client, now) = (reading(), Time(0));
+    for number in [2, 3] {
+        client.query(now, ONE, 1).unwrap();
+        sent(&mut client, now);
+        client.on_message(now, ReplicaId(2), answer(number));
+        sent(&mut client, now);
+    }
+    let repeats = [1, 2].map(|number| {
+        client.on_message(now, ReplicaId(2), answer(number));
+        sent(&mut client, now).len()
+    });
+    assert_eq!(repeats, [0, 1]);
+}
+
 /// The client ignores further refusals for the same reason while it believes that it is attaching.
 #[test]
 fn a_client_attaches_again_if_the_leader_was_too_busy_for_that() {
