@@ -259,9 +259,9 @@ impl Config {
     }
 }
 
-/// Reads waiting for the WAL's reader, at most.
+/// Reads for one peer that wait for the WAL's reader, at most.
 pub(crate) const READS_WAITING_MAX: usize = 16;
-/// Once this many fetches have been answered in a turn, further ones are ignored. By default, all peers of the largest cluster have fewer under way.
+/// Once this many fetches have been answered in a turn, further ones are ignored. Four peers never have more under way.
 pub(crate) const FETCHES_PER_TURN_MAX: usize = 64;
 
 /// Replicas compare their states at every multiple of this many slots.

@@ -65,6 +65,8 @@ pub struct Driver<W, N, M, S = NoSnapshots> {
     out: Output,
     /// The replicas for which the WAL is reading, in the order of the reads.
     reading: VecDeque<ReplicaId>,
+    /// Reads for peers that it has no room for yet.
+    to_read: VecDeque<ReadForPeer>,
     /// A read for this replica itself, which the WAL has not accepted yet. There is at most one.
     to_read_back: Option<ReadForPeer>,
     /// The result of such a read, to be handled in the next turn.
@@ -135,6 +137,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             snapshots: Snapshots::new(snapshots),
             out: Output::default(),
             reading: VecDeque::new(),
+            to_read: VecDeque::new(),
             to_read_back: None,
             read_back: None,
             serving: false,
@@ -245,6 +248,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             || self.wal.has_backlog()
             || self.to_read_back.is_some()
             || !self.reading.is_empty()
+            || !self.to_read.is_empty()
             || self.snapshots.wake_at().is_some()
     }
 

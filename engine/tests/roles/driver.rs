@@ -216,7 +216,11 @@ fn only_so_many_reads_wait_and_the_rest_is_dropped_and_counted() {
     let mut busy = Fixture::with_two_slots();
     busy.world.0.borrow_mut().busy = true;
     busy.turn(1, flood());
-    assert_eq!(busy.count(metrics::READS_DROPPED), 18);
+    busy.turn(2, vec![arrival(3, &fetch(1, 2))]);
+    busy.world.0.borrow_mut().busy = false;
+    busy.turn(3, Vec::new());
+    assert_eq!(busy.world.0.borrow().reads.len(), 17);
+    assert_eq!(busy.count(metrics::READS_DROPPED), 2);
 }
 
 #[test]
