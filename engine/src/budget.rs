@@ -83,7 +83,7 @@ fn of_values(config: &Config) -> Lines {
         ),
         ("promises", config.peers.len() * ahead),
         ("fetches_waiting", answers),
-        ("fetches_under_way", limits.fetches_max * answer),
+        ("fetches_under_way", 2 * config.far_fetches_max() * answer),
     ]
 }
 

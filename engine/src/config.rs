@@ -239,6 +239,14 @@ impl Config {
         2 * self.limits.window_slots_max + 2
     }
 
+    /// The fetches that may be under way to a far source. Answers are not full, so it takes a third more to carry about as much as a stream.
+    pub fn far_fetches_max(&self) -> usize {
+        let limits = &self.limits;
+        let fetches = limits.peer_bytes_max.saturating_mul(4) / 3 / limits.fetch_bytes_max.max(1);
+        let most = READS_WAITING_MAX.min(limits.fetches_max.saturating_mul(4));
+        fetches.min(most).max(limits.fetches_max)
+    }
+
     /// Slots that may be sent to one peer and not yet acknowledged. A far peer needs many more than the leader has open, since a near
     /// quorum keeps choosing while they travel. Their records take only a small part of what may wait for its disk.
     pub fn peer_slots_max(&self) -> usize {

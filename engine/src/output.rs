@@ -20,6 +20,8 @@ pub struct Output {
     pub reads: Vec<ReadForPeer>,
     /// How many of the messages answer a Fetch.
     pub fetches_answered: usize,
+    /// How many answers to its own fetches this replica has learned from in this turn.
+    pub answers_learned: usize,
     /// Whether a snapshot should begin as soon as the store is not writing another one.
     pub snapshot_due: bool,
     /// Parts of complete snapshots to send to peers.
@@ -169,6 +171,7 @@ impl Output {
         self.chosen.clear();
         self.reads.clear();
         self.fetches_answered = 0;
+        self.answers_learned = 0;
         self.parts.clear();
         self.incoming.clear();
         self.hashes.clear();

@@ -34,4 +34,5 @@ pub mod slots;
 pub mod tenure;
 pub mod thrift;
 pub mod throttle;
+pub mod transfer_time;
 pub mod validation;

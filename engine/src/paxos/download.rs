@@ -4,6 +4,7 @@
 use crate::config::{Config, Limits, SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_MAX};
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::{FetchSnapshot, SNAPSHOT_PART_BYTES_MAX, SnapshotInfo, SnapshotPart};
+use crate::paxos::transfer_time::TransferTime;
 use crate::wire::slow_transfer_ns;
 
 #[derive(Clone, Debug)]
@@ -23,6 +24,7 @@ pub struct Download {
     retry_at: Time,
     /// When the last part arrived, or when the download began.
     progress_at: Time,
+    transfer: TransferTime,
     /// Paused until the disk has caught up.
     paused: bool,
     /// Whether the source has answered with another snapshot since the last part arrived.
@@ -53,6 +55,7 @@ impl Download {
             asked: 0,
             retry_at: now,
             progress_at: now,
+            transfer: TransferTime::default(),
             paused: false,
             has_other: false,
             optional_patience_ns: None,
@@ -125,12 +128,12 @@ impl Download {
             self.snapshot = Some(snapshot);
             self.received = length;
             self.asked = length;
-            self.progress_at = now;
+            self.note_progress(now, part);
             return PartVerdict::First;
         }
         if part.offset < self.received {
             // The next one waits behind this copy. To request it again as well would make more copies.
-            self.progress_at = now;
+            self.note_progress(now, part);
         }
         // Parts that were never requested could arrive faster than the disk can write them.
         if part.offset != self.received || part.offset >= self.asked {
@@ -139,8 +142,13 @@ impl Download {
         self.has_other = false;
         self.received = end;
         self.asked = self.asked.max(end);
-        self.progress_at = now;
+        self.note_progress(now, part);
         PartVerdict::Next
+    }
+
+    fn note_progress(&mut self, now: Time, part: &SnapshotPart) {
+        self.transfer.note(self.silent_ns(now), part.bytes.len());
+        self.progress_at = now;
     }
 
     /// After how long a request is repeated. Once all parts have arrived, it brings none, and only keeps the source from trimming.
@@ -150,9 +158,17 @@ impl Download {
             // It is given up then.
             (false, Some(patience_ns)) => patience_ns,
             (false, None) => {
-                (config.timers.retransmit_ns + part_ns(&config.limits)).max(self.cold_ns)
+                (config.timers.retransmit_ns + self.part_ns(&config.limits)).max(self.cold_ns)
             }
         }
+    }
+
+    /// How long a part may take: on a slow link, at the rate to which its source keeps, or going by the last ones.
+    pub fn part_ns(&self, limits: &Limits) -> u64 {
+        let bytes = limits.snapshot_part_bytes;
+        let at_rate_ns = u64::from(bytes) * 1_000_000_000 / limits.snapshot_bytes_per_s;
+        let assumed_ns = slow_transfer_ns(bytes as usize).max(at_rate_ns);
+        assumed_ns.max(self.transfer.patience_ns())
     }
 
     /// The next requests. After `retry_ns` without a part, they start again from where the download stopped. While the
@@ -223,13 +239,6 @@ pub fn parts_ahead(limits: &Limits, round_trip_ns: u64) -> u64 {
     let bytes = bytes.min(SNAPSHOT_PARTS_AHEAD * SNAPSHOT_PART_BYTES_MAX as u64);
     let parts = bytes.div_ceil(limits.snapshot_part_bytes.into());
     parts.clamp(SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_MAX)
-}
-
-/// How long a part may take on a narrow link, or at the rate to which its source keeps.
-pub fn part_ns(limits: &Limits) -> u64 {
-    let bytes = limits.snapshot_part_bytes;
-    let at_rate_ns = u64::from(bytes) * 1_000_000_000 / limits.snapshot_bytes_per_s;
-    slow_transfer_ns(bytes as usize).max(at_rate_ns)
 }
 
 #[cfg(test)]

@@ -2,25 +2,32 @@
 
 use std::collections::VecDeque;
 
-use crate::config::Config;
+use crate::config::{Config, READS_WAITING_MAX};
 use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::Value;
+use crate::paxos::transfer_time::TransferTime;
 use crate::wire::slow_transfer_ns;
 
 /// Slots in the first request, before an answer has shown how many fit into one.
 const SLOTS_FIRST: u64 = 256;
 /// The maximum number of slots in one request.
 pub(crate) const FETCH_SLOTS_MAX: u64 = 4_096;
-/// An answer has at most so many times the usual time.
+/// Silence alone gives an answer at most so many times the usual time.
 const PATIENCE_TIMES_MAX: u64 = 16;
+/// As many answers may be under way as have come in so many round trips.
+const WINDOW_ROUND_TRIPS: u64 = 3;
 
 #[derive(Clone, Debug)]
 pub struct Fetches {
     /// In ascending order, without overlaps.
     ranges: VecDeque<Range>,
-    /// The estimated number of slots that fill an answer.
+    /// The largest window since there were none.
+    widest: usize,
+    /// How many slots to request at once.
     slots: u64,
-    /// Whether that estimate comes from an answer.
+    /// The slots and the bytes of the answers so far, of which each counts twice as much as the one before.
+    recent: (u64, u64),
+    /// Whether there has been an answer to go by.
     is_measured: bool,
     /// No requests before this time, because of this peer.
     pause: Option<(ReplicaId, Time)>,
@@ -29,8 +36,11 @@ pub struct Fetches {
     /// Since when an answer has been expected and none has come, and about the longest such time of late.
     silent_since: Option<Time>,
     silence_ns: u64,
+    transfer: TransferTime,
     /// When a request was last repeated.
     repeated_at: Option<Time>,
+    /// Until when each of the latest answers counts towards [`Fetches::ranges_max`].
+    counted_until: [Time; READS_WAITING_MAX],
 }
 
 #[derive(Clone, Debug)]
@@ -56,19 +66,23 @@ impl Fetches {
     pub fn new() -> Fetches {
         Fetches {
             ranges: VecDeque::new(),
+            widest: 0,
             slots: SLOTS_FIRST,
+            recent: (0, 0),
             is_measured: false,
             pause: None,
             awaits_disk: false,
             silent_since: None,
             silence_ns: 0,
+            transfer: TransferTime::default(),
             repeated_at: None,
+            counted_until: Default::default(),
         }
     }
 
     /// The next request, if one is due: a range that got no answer, or the lowest slots above `held` and up to `goal`
-    /// that have not been requested. At most `ranges_max` ranges are under way or waiting for a lower one, and only
-    /// one until the number of slots per answer is known.
+    /// that have not been requested. At most `ranges_max` ranges are under way, and only one until the number of slots
+    /// per answer is known. With those that wait for a lower one, there are at most twice as many.
     pub fn next(
         &mut self,
         now: Time,
@@ -99,7 +113,7 @@ impl Fetches {
         let ranges_max = if self.is_measured { ranges_max } else { 1 };
         let (from, below) = self.gap(held);
         // The first range is always requested, because the later answers wait for it.
-        if self.ranges.len() >= ranges_max && from > held.next() {
+        if !self.has_room(from, ranges_max) && from > held.next() {
             return None;
         }
         let through = goal.min(below).min(Slot(from.0 + self.slots - 1));
@@ -108,6 +122,17 @@ impl Fetches {
             through,
             except,
         })
+    }
+
+    /// Some room is kept for the rest of answers that were cut short. Otherwise each of those would take a round trip of its own.
+    fn has_room(&mut self, from: Slot, ranges_max: usize) -> bool {
+        self.widest = self.widest.max(ranges_max);
+        let kept_max = match self.ranges.back().is_some_and(|last| from < last.from) {
+            true => 2 * self.widest,
+            false => ranges_max + ranges_max / 2,
+        };
+        let under_way = self.ranges.iter().filter(|range| range.values.is_none());
+        under_way.count() < ranges_max && self.ranges.len() < kept_max
     }
 
     /// The lowest slot above `held` that is not in any range, and the last slot before the next range.
@@ -123,7 +148,7 @@ impl Fetches {
     }
 
     /// Until when an answer is waited for that is requested now. Answers are long, and on a narrow link a copy delays all that follow.
-    /// So each has twice as long as the last ones have needed, but no longer than the slowest link would.
+    /// So each has twice as long as the last ones have needed, but no longer than a slow link would, unless the link has proved slower.
     pub fn wait(&mut self, now: Time, config: &Config) -> Time {
         self.silent_since.get_or_insert(now);
         now.plus(self.patience_ns(now, config))
@@ -137,17 +162,20 @@ impl Fetches {
         let most_ns = most_ns.min(PATIENCE_TIMES_MAX * least_ns);
         self.silence_ns = self.silence_ns.min(most_ns);
         let patience_ns = 2 * self.silence_ns.max(now.since(since));
-        patience_ns.clamp(least_ns, most_ns)
+        patience_ns
+            .clamp(least_ns, most_ns)
+            .max(self.transfer.patience_ns())
     }
 
     /// An answer has come, wanted or not. The others have waited behind it, so their time begins now.
-    pub fn note_answer(&mut self, now: Time, config: &Config) {
+    pub fn note_answer(&mut self, now: Time, bytes: usize, config: &Config) {
         // If it follows a repeated request at once, the silence was that of a loss and says nothing about the link.
         let is_prompt = |at| now.since(at) < config.timers.retransmit_ns / 4;
         let since = self
             .silent_since
             .filter(|_| !self.repeated_at.is_some_and(is_prompt));
         let silence_ns = since.map_or(0, |since| now.since(since));
+        self.transfer.note(silence_ns, bytes);
         self.silence_ns = silence_ns.max(self.silence_ns - self.silence_ns / 4);
         self.silent_since = None;
         if self.waits() {
@@ -158,9 +186,23 @@ impl Fetches {
         }
     }
 
+    /// An answer that was wanted has come from a source this far away.
+    pub fn count_answer(&mut self, now: Time, round_trip_ns: u64) {
+        self.counted_until.rotate_right(1);
+        self.counted_until[0] = now.plus(WINDOW_ROUND_TRIPS * round_trip_ns);
+    }
+
+    /// How many ranges may be under way. That grows only on a path that is both long and wide.
+    pub fn ranges_max(&self, now: Time, config: &Config) -> usize {
+        let recent = self.counted_until.iter().filter(|until| now < **until);
+        recent
+            .count()
+            .clamp(config.limits.fetches_max, config.far_fetches_max())
+    }
+
     /// Nothing is missing any more. By the next time, the links may be quite different.
     pub fn caught_up(&mut self) {
-        self.silence_ns = 0;
+        (self.silence_ns, self.transfer) = Default::default();
     }
 
     pub fn asked(&mut self, question: FetchRange, source: ReplicaId, until: Time) {
@@ -225,29 +267,37 @@ impl Fetches {
         range.through = Slot(from.0 + got - 1);
         let bytes: usize = values.iter().map(Value::len).sum();
         range.values = Some(values);
-        if bytes >= bytes_max / 2 {
-            // The answer was almost full. Slightly fewer slots are requested next time, so that answers are rarely cut
-            // short.
-            self.is_measured = true;
-            if got < asked {
-                self.slots = (got * 3 / 4).max(1);
-            }
-        } else if asked == self.slots && got == asked {
-            self.is_measured = true;
-            self.slots = (self.slots * 2).min(FETCH_SLOTS_MAX);
+        self.is_measured |= bytes >= bytes_max / 2 || asked == self.slots;
+        self.recent = (
+            self.recent.0 / 2 + 2 * got,
+            self.recent.1 / 2 + 2 * bytes as u64,
+        );
+        if self.is_measured {
+            // Answers are meant to be two thirds full, so that few are cut short.
+            let fitting = self.recent.0 * bytes_max as u64 * 2 / (3 * self.recent.1.max(1));
+            self.slots = fitting.clamp(1, FETCH_SLOTS_MAX.min(2 * self.slots));
+        }
+        if self.is_measured && got < asked && bytes < bytes_max / 2 {
+            // An answer from a log ends where its source's memory begins. That point moves, so a single range would never get past it.
+            self.slots = got.max(asked / 4).min(self.slots);
         }
         Ok(())
     }
 
     /// The answer that continues after `held`, if it has arrived, and its first slot.
     pub fn take(&mut self, held: Slot) -> Option<(Slot, Vec<Value>)> {
-        self.forget(held);
-        let front = self.ranges.front()?;
-        if front.from > held.next() || front.values.is_none() {
+        if !self.has_next(held) {
             return None;
         }
         let range = self.ranges.pop_front()?;
         Some((range.from, range.values?))
+    }
+
+    /// Whether that answer has arrived.
+    pub fn has_next(&mut self, held: Slot) -> bool {
+        self.forget(held);
+        let front = self.ranges.front();
+        front.is_some_and(|front| front.from <= held.next() && front.values.is_some())
     }
 
     fn forget(&mut self, held: Slot) {
@@ -256,7 +306,7 @@ impl Fetches {
             self.ranges.pop_front();
         }
         if self.ranges.is_empty() {
-            self.silent_since = None;
+            (self.silent_since, self.widest) = (None, 0);
         }
     }
 

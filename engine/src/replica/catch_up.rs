@@ -23,6 +23,7 @@ impl Replica {
         }
         let before = self.slots.commit_index();
         let bytes_max = self.config.limits.fetch_bytes_max;
+        let bytes = chosen.values.iter().map(Value::len).sum();
         let asked = match self.fetches.answered(chosen.from, chosen.values, bytes_max) {
             Ok(()) => true,
             Err(values) => {
@@ -30,13 +31,20 @@ impl Replica {
                 false
             }
         };
-        self.fetches.note_answer(now, &self.config);
+        self.fetches.note_answer(now, bytes, &self.config);
         self.take_answers(now, before, out);
-        let commit_index = self.slots.commit_index();
         // Still behind: the next part is requested at once.
         if asked {
+            let round_trip_ns = self.election.round_trips.ns(from);
+            self.fetches.count_answer(now, round_trip_ns);
             self.catch_up(now, 0, out);
         }
+        self.after_answers(now, before, out);
+    }
+
+    /// Continues what has waited for slots above `before`.
+    fn after_answers(&mut self, now: Time, before: Slot, out: &mut Output) {
+        let commit_index = self.slots.commit_index();
         if commit_index > before {
             self.continue_phase1(now, out);
             // A new leader may be waiting to learn where the stream for this replica can begin.
@@ -50,7 +58,11 @@ impl Replica {
     /// Applies answers that have arrived and continues after the commit index, which was `before` when the current
     /// step began.
     fn take_answers(&mut self, now: Time, before: Slot, out: &mut Output) {
-        while let Some((from, values)) = self.fetches.take(self.slots.commit_index()) {
+        while self.persist.has_room()
+            && out.answers_learned < self.config.limits.fetches_max
+            && let Some((from, values)) = self.fetches.take(self.slots.commit_index())
+        {
+            out.answers_learned += 1;
             self.learn(now, from, values, out);
         }
         self.advance_by_leader(now, out);
@@ -103,14 +115,15 @@ impl Replica {
         }
         let own = self.config.replica;
         let look_again_at = now.plus(self.config.timers.heartbeat_ns);
-        if !self.persist.has_room() {
-            return self.fetches.pause_for_disk(own, look_again_at);
-        }
-        // The stream may have delivered what earlier answers were waiting for.
+        // Earlier answers may have waited for the disk, or for what the stream has delivered since.
         self.take_answers(now, held, out);
         let held = self.slots.commit_index();
+        // What is too much for one turn follows when the disk reports on the rest.
+        if !self.persist.has_room() || self.fetches.has_next(held) {
+            return self.fetches.pause_for_disk(own, look_again_at);
+        }
         let goal = through.min(self.learner.known());
-        let ranges_max = self.config.limits.fetches_max;
+        let ranges_max = self.fetches.ranges_max(now, &self.config);
         let (election, config) = (&self.election, &self.config);
         if election
             .best_source(now, config, held, goal, None)
@@ -153,7 +166,9 @@ impl Replica {
     /// The disk was behind. Without this, each part of a long way would end with a wait for the next timeout.
     pub(super) fn fetch_after_disk(&mut self, now: Time, out: &mut Output) {
         if self.persist.has_much_room() && self.fetches.disk_caught_up() {
+            let before = self.slots.commit_index();
             self.fetch_at_once(now, out);
+            self.after_answers(now, before, out);
         }
     }
 

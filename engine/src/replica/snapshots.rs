@@ -7,7 +7,7 @@ use crate::members::Members;
 use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart};
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
-use crate::paxos::download::{Download, PartVerdict, part_ns, parts_ahead};
+use crate::paxos::download::{Download, PartVerdict, parts_ahead};
 use crate::paxos::offers::{Lag, OfferVerdict};
 use crate::paxos::optional_downloads::OfferAnswer;
 use crate::paxos::repair::Repair;
@@ -203,7 +203,8 @@ impl Replica {
         // Another source begins again, so one that is alive gets as long as several parts may take.
         let mut patience_ns = round_trips.timeout_ns(source, &self.config);
         if self.election.is_heard_by(now, &self.config, source) {
-            patience_ns += download.cold_ns + SNAPSHOT_PARTS_AHEAD * part_ns(&self.config.limits);
+            patience_ns +=
+                download.cold_ns + SNAPSHOT_PARTS_AHEAD * download.part_ns(&self.config.limits);
         }
         if !download.is_complete() && download.silent_ns(now) >= patience_ns {
             let except = Some(source);

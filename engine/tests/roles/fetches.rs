@@ -11,7 +11,7 @@ use synod_engine::paxos::fetches::{FetchRange, Fetches};
 use synod_engine::replica::Input;
 
 use super::ballot;
-use super::one::{One, accept, chosen, config, heartbeat, prepare, value};
+use super::one::{MS, One, accept, chosen, config, heartbeat, prepare, value};
 
 const FULL: usize = 1_000;
 const RETRY_NS: u64 = 40;
@@ -35,8 +35,8 @@ fn values(count: u64, bytes: usize) -> Vec<Value> {
 fn measured() -> Fetches {
     let mut fetches = Fetches::new();
     assert_eq!(ask(&mut fetches, 0, 0, 1_000, 4), [(1, 256)]);
-    assert_eq!(fetches.answered(Slot(1), values(6, 200), FULL), Ok(()));
-    assert_eq!(fetches.take(Slot(0)), Some((Slot(1), values(6, 200))));
+    assert_eq!(fetches.answered(Slot(1), values(6, 150), FULL), Ok(()));
+    assert_eq!(fetches.take(Slot(0)), Some((Slot(1), values(6, 150))));
     fetches
 }
 
@@ -46,18 +46,74 @@ fn one_question_finds_out_how_much_fits_an_answer_and_then_several_are_under_way
     let asked = ask(&mut fetches, 1, 6, 1_000, 3);
     assert_eq!(asked, [(7, 10), (11, 14), (15, 18)]);
     // One out of order is kept, and asked for are those that nobody was asked for.
-    assert_eq!(fetches.answered(Slot(11), values(4, 200), FULL), Ok(()));
+    assert_eq!(fetches.answered(Slot(11), values(4, 150), FULL), Ok(()));
     assert_eq!(fetches.take(Slot(6)), None);
-    assert_eq!(ask(&mut fetches, 2, 6, 1_000, 3), []);
-    // The first ends early: what is missing of it comes first.
+    assert_eq!(ask(&mut fetches, 2, 6, 1_000, 3), [(19, 22)]);
+    assert_eq!(fetches.answered(Slot(15), values(4, 150), FULL), Ok(()));
+    assert_eq!(ask(&mut fetches, 2, 6, 1_000, 3), [], "too many wait");
+    // The first ends early. The rest of it is the lowest, so it is asked for however many wait for it.
     assert_eq!(fetches.answered(Slot(7), values(2, 600), FULL), Ok(()));
     assert_eq!(fetches.take(Slot(6)), Some((Slot(7), values(2, 600))));
-    assert_eq!(ask(&mut fetches, 3, 8, 1_000, 3), [(9, 9)]);
+    assert_eq!(ask(&mut fetches, 3, 8, 1_000, 1), [(9, 10)]);
     assert_eq!(fetches.take(Slot(8)), None);
-    assert_eq!(fetches.answered(Slot(9), values(1, 600), FULL), Ok(()));
-    assert_eq!(fetches.take(Slot(8)), Some((Slot(9), values(1, 600))));
-    // It is the lowest, so it is asked for however many wait for it.
-    assert_eq!(ask(&mut fetches, 3, 9, 1_000, 1), [(10, 10)]);
+}
+
+/// The round trips in which slots of these lengths are fetched, sixteen ranges at a time.
+fn round_trips(lengths: &[usize]) -> usize {
+    let (mut fetches, mut held, goal) = (Fetches::new(), 0, lengths.len() as u64);
+    let mut asked = ask(&mut fetches, 0, held, goal, 16);
+    let mut count = 0;
+    while held < goal {
+        count += 1;
+        for (from, through) in std::mem::take(&mut asked) {
+            let mut bytes = 0;
+            let fitting = lengths[from as usize - 1..through as usize]
+                .iter()
+                .take_while(|length| {
+                    bytes += **length;
+                    bytes <= FULL
+                });
+            let answer = fitting.flat_map(|length| values(1, *length)).collect();
+            assert_eq!(fetches.answered(Slot(from), answer, FULL), Ok(()));
+            while let Some((_, taken)) = fetches.take(Slot(held)) {
+                held += taken.len() as u64;
+            }
+            asked.extend(ask(&mut fetches, 0, held, goal, 16));
+        }
+    }
+    count
+}
+
+#[test]
+fn slots_whose_lengths_change_keep_the_window_a_third_full_at_least() {
+    for (run, short, long) in [(1, 30, 30), (20, 10, 50), (500, 20, 40), (5_000, 2, 100)] {
+        let lengths = (0..20_000).map(|nth| [short, long][nth / run % 2]);
+        let lengths: Vec<usize> = lengths.collect();
+        let percent = 100 * lengths.iter().sum::<usize>() / (round_trips(&lengths) * 16 * FULL);
+        assert!(percent > 33, "{percent} % with runs of {run}");
+    }
+}
+
+#[test]
+fn the_rest_of_an_answer_that_ended_with_its_sources_log_is_requested_in_parts() {
+    let mut fetches = Fetches::new();
+    assert_eq!(ask(&mut fetches, 0, 0, 300, 4), [(1, 256)]);
+    assert_eq!(fetches.answered(Slot(1), values(100, 1), FULL), Ok(()));
+    assert_eq!(ask(&mut fetches, 1, 100, 300, 4), [(101, 200), (201, 300)]);
+}
+
+#[test]
+fn the_window_grows_only_on_a_path_that_is_long_and_wide() {
+    for (round_trip_ms, every_ms, expected) in
+        [(100, 5, 16), (100, 50, 6), (100, 800, 4), (1, 5, 4)]
+    {
+        let (mut fetches, mut now) = (Fetches::new(), Time(0));
+        for _ in 0..40 {
+            now = now.plus(every_ms * MS);
+            fetches.count_answer(now, round_trip_ms * MS);
+        }
+        assert_eq!(fetches.ranges_max(now, &config(3)), expected);
+    }
 }
 
 #[test]
@@ -210,6 +266,26 @@ fn so_it_is_if_another_answer_has_come_meanwhile() {
             .iter()
             .any(|each| matches!(each.message, Message::Fetch(_)))
     );
+}
+
+#[test]
+fn answers_that_are_too_many_for_one_turn_follow_with_the_next_sync() {
+    let mut config = config(3);
+    config.limits.fetch_bytes_max = 2;
+    let mut one = One::new(config);
+    for ms in [0, 200] {
+        one.at(ms)
+            .receive(2, heartbeat(ballot(1, 2), HeartbeatRole::Leader, 8));
+    }
+    one.tick();
+    one.receive(2, chosen(1, &["a", "b"]));
+    one.disk_hangs = true;
+    for slot in [4, 5, 6, 7, 8, 3] {
+        one.receive(2, chosen(slot, &["x"]));
+    }
+    assert_eq!(one.replica.commit_index(), Slot(6));
+    one.disk();
+    assert_eq!(one.replica.commit_index(), Slot(8));
 }
 
 #[test]

@@ -237,7 +237,7 @@ fn lag_under_load(seed: u64, snapshot_distance_bytes: u64) -> Result<u64, Violat
     let mut plan = Plan::calm(3, seed);
     plan.links.delay_min_ns = 10 * MS;
     plan.limits.fetches_max = 1;
-    plan.limits.fetch_bytes_max = 2 << 10;
+    plan.limits.fetch_bytes_max = 512;
     plan.limits.cache_bytes_max = 64 << 10;
     plan.limits.snapshot_step_bytes = 64 << 10;
     plan.limits.snapshot_distance_bytes = snapshot_distance_bytes;
@@ -285,7 +285,7 @@ fn catch_up_ms(seed: u64, fetches_max: usize) -> Result<u64, Violation> {
             think_ns: 5 * MS,
             retry_after_ns: 4_000 * MS,
         });
-        world.clients[index].left = 250;
+        world.clients[index].left = 750;
     }
     let leader = leader(&mut world)?;
     let away = followers(&world, leader)[0];

@@ -89,6 +89,26 @@ fn a_far_replica_returns_from_fetching_to_its_stream() {
     });
 }
 
+/// Four answers in a round trip are less than is chosen.
+#[test]
+fn a_far_replica_fetches_faster_than_the_others_write() {
+    with_seeds(1, |seed| {
+        let mut plan = plan(seed);
+        plan.limits.cache_bytes_max = 256 << 10;
+        plan.limits.fetch_bytes_max = 24 << 10;
+        plan.limits.snapshot_distance_bytes = 1 << 40;
+        plan.limits.throttle_percent = 0;
+        let (mut world, _) = at_work(busy(plan))?;
+        world.crash(FAR);
+        world.run_ms(1_000)?;
+        world.start(FAR);
+        world.run_ms(4_000)?;
+        let lag_ms = lag_ms(&mut world, FAR)?;
+        assert!(lag_ms < ROUND_TRIP_MS, "{lag_ms} ms");
+        Ok(())
+    });
+}
+
 #[test]
 fn a_near_replica_catches_up_from_the_leader_beside_it() {
     with_seeds(1, |seed| {
