@@ -27,6 +27,7 @@ sys.dont_write_bytecode = True
 from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from disk import disk, first_write
+from far import far_reads, far_returns, stalling_disks
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from paths import paths, random_paths
 from reference import reference
@@ -361,6 +362,9 @@ ROWS = [
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
     ("partial", "links that become narrow, and a deaf leader", 5, partial_failures),
     ("far-failover", "the leader dies, on long paths", 6, far_failover),
+    ("far-reads", "reads on long paths", 3, far_reads),
+    ("far-returns", "a replica catches up over a long or narrow path", 8, far_returns),
+    ("stalling-disks", "replicated writes while the disks stall", 1, stalling_disks),
     ("hard-paths", "all systems on narrow and long paths", 22, hard_paths),
     ("regions", "five regions, 1 % loss between them, 1,000 commands/s", 15, regions),
 ]
