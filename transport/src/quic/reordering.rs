@@ -70,3 +70,22 @@ impl Reordering {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::frames::{Frame, kind};
+    use super::*;
+
+    #[test]
+    fn a_real_loss_does_not_hide_behind_many_late_packets() {
+        for (newest, expected) in [(38, None), (39, Some(Fate::Acked))] {
+            let mut reordering = Reordering::default();
+            (0..40).for_each(|number| reordering.watch(number, Time(0)));
+            let all_through_newest = [kind::ACK as u8, newest, 0, 0, newest];
+            let Some(Frame::Ack(ack)) = Frame::take(&mut &all_through_newest[..]) else {
+                panic!("it is an acknowledgement");
+            };
+            assert_eq!(reordering.review(Time(1), &ack, 10), expected);
+        }
+    }
+}

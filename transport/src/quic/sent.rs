@@ -65,7 +65,7 @@ impl Notices {
 }
 
 /// What has become of a packet.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     Acked,
     Lost,
