@@ -213,6 +213,7 @@ impl Replica {
         self.propose_recovered(now, out);
         self.settle_lease_terms(now, out);
         self.readmit_waiting(now, out);
+        self.tell_held(out);
         self.propose_batches(now, out);
         self.settle_voters(now, out);
         self.serve_lagging(now, out);

@@ -29,7 +29,7 @@ impl Replica {
 
     /// Asks the others what they hold, behind the values that this turn sends them, and sees what all hold by now.
     pub(super) fn settle_held(&mut self, out: &mut Output) {
-        let (own, commit_index) = (self.config.replica, self.slots.commit_index());
+        let commit_index = self.slots.commit_index();
         let peers = self.voting_peers();
         let Role::Leader(leader) = &mut self.role else {
             return;
@@ -46,6 +46,16 @@ impl Replica {
         if leader.held.asks(has_sent) {
             out.broadcast(peers, Message::AskHeld(leader.ballot));
         }
+        self.tell_held(out);
+    }
+
+    /// Sees what all hold. That makes room in the window, so it also precedes the proposals of a turn.
+    pub(super) fn tell_held(&mut self, out: &mut Output) {
+        let (own, commit_index) = (self.config.replica, self.slots.commit_index());
+        let leader = match &mut self.role {
+            Role::Leader(leader) if leader.held.is_wanted(commit_index) => leader,
+            Role::Leader(_) | Role::Candidate(_) | Role::Follower => return,
+        };
         let voters = self.config.voters;
         let received = self.acceptor.received(leader.ballot, commit_index);
         let held = |replica: ReplicaId| match replica == own {
@@ -57,7 +67,7 @@ impl Replica {
                 .max(leader.acknowledged_by(replica)),
         };
         let through = highest(voters, voters.len() as u8, held);
-        out.held = leader.held.tell(through, commit_index);
+        out.held = leader.held.tell(through, commit_index).or(out.held);
     }
 
     /// The answer needs no record: it says nothing about the disk.

@@ -127,14 +127,14 @@ fn another_replica_reads_only_when_what_clients_know_is_chosen() {
 fn a_slot_that_all_hold_makes_room_for_the_next_one() {
     let (mut one, own) = proposing(3);
     let slots_max = one.config.limits.window_slots_max;
-    for slot in 2..slots_max + 10 {
+    for slot in 1..slots_max + 10 {
+        one.input(Input::Entry(request(10).into()));
+        one.step(Input::WantHeld);
         for peer in [2, 3] {
             one.receive(peer, held(own, slot));
         }
-        one.input(Input::Entry(request(10).into()));
-        one.step(Input::WantHeld);
+        assert_eq!(one.count(metrics::PROPOSALS), (slot + 2).min(1 + slots_max));
     }
-    assert_eq!(one.replica.told(), Slot(1 + slots_max));
 }
 
 /// A client with a session.
