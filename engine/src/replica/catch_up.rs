@@ -43,7 +43,7 @@ impl Replica {
     }
 
     /// Continues what has waited for slots above `before`.
-    fn after_answers(&mut self, now: Time, before: Slot, out: &mut Output) {
+    pub(super) fn after_answers(&mut self, now: Time, before: Slot, out: &mut Output) {
         let commit_index = self.slots.commit_index();
         if commit_index > before {
             self.continue_phase1(now, out);
@@ -167,6 +167,7 @@ impl Replica {
     pub(super) fn fetch_after_disk(&mut self, now: Time, out: &mut Output) {
         if self.persist.has_much_room() && self.fetches.disk_caught_up() {
             let before = self.slots.commit_index();
+            self.take_answers(now, before, out);
             self.fetch_at_once(now, out);
             self.after_answers(now, before, out);
         }

@@ -150,7 +150,10 @@ impl Replica {
         let commit_index = self.slots.commit_index();
         match candidate.progress(self.config.quorums, self.slots.members(), commit_index) {
             Phase1::Waiting => {}
-            Phase1::Behind { .. } => self.fetch_if_behind(now, 0, Slot(u64::MAX), out),
+            Phase1::Behind { .. } => {
+                self.fetch_if_behind(now, 0, Slot(u64::MAX), out);
+                self.after_answers(now, commit_index, out);
+            }
             Phase1::BelowTrimFloor => {
                 // Trap 7: nothing may be proposed without those slots. Another replica may lead while the snapshot
                 // arrives.
