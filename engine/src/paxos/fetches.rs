@@ -267,7 +267,9 @@ impl Fetches {
         range.through = Slot(from.0 + got - 1);
         let bytes: usize = values.iter().map(Value::len).sum();
         range.values = Some(values);
-        self.is_measured |= bytes >= bytes_max / 2 || asked == self.slots;
+        // A short first answer has not shown how long the link takes, and each early repetition would bring several copies.
+        let has_shown = got == asked || self.recent.0 > 0;
+        self.is_measured |= bytes >= bytes_max / 2 || (asked == self.slots && has_shown);
         self.recent = (
             self.recent.0 / 2 + 2 * got,
             self.recent.1 / 2 + 2 * bytes as u64,

@@ -99,7 +99,13 @@ fn the_rest_of_an_answer_that_ended_with_its_sources_log_is_requested_in_parts()
     let mut fetches = Fetches::new();
     assert_eq!(ask(&mut fetches, 0, 0, 300, 4), [(1, 256)]);
     assert_eq!(fetches.answered(Slot(1), values(100, 1), FULL), Ok(()));
-    assert_eq!(ask(&mut fetches, 1, 100, 300, 4), [(101, 200), (201, 300)]);
+    assert_eq!(
+        ask(&mut fetches, 1, 100, 400, 4),
+        [(101, 356)],
+        "not at first"
+    );
+    assert_eq!(fetches.answered(Slot(101), values(100, 1), FULL), Ok(()));
+    assert_eq!(ask(&mut fetches, 2, 200, 400, 4), [(201, 300), (301, 400)]);
 }
 
 #[test]
