@@ -48,6 +48,7 @@ mod retention;
 mod retransmission;
 mod sessions;
 mod slots;
+mod slow_sources;
 mod snapshot_sources;
 mod thrift;
 mod throttle;

@@ -233,15 +233,22 @@ fn who_does_not_serve_readmits_nobody() {
 
 #[test]
 fn a_readmission_takes_the_next_place_in_a_full_window() {
-    let mut config = config(3);
-    config.limits.window_slots_max = 3;
-    let (mut one, own) = One::established(config);
+    let (mut one, own) = One::established(config(3));
     for _ in 0..5 {
         one.step(Input::Entry(request(140_000).into()));
     }
     assert_eq!(one.receive(3, readmitting(7)), []);
     one.receive(2, accepted(own, 2));
     assert_eq!(one.count(metrics::READMISSIONS_PROPOSED), 1);
+}
+
+/// Long batches would keep more slots open than a short value may.
+#[test]
+fn a_readmission_does_not_wait_like_a_batch_that_should_grow() {
+    let (mut one, _) = One::established(config(3));
+    one.step(Input::Entry(request(10).into()));
+    one.step(Input::Entry(request(10).into()));
+    assert_eq!(one.receive(3, readmitting(7)).len(), 1);
 }
 
 #[test]

@@ -119,7 +119,7 @@ fn left_behind(plan: Plan, keys: u64) -> Result<(World, ReplicaId), Violation> {
         ..EAGER
     });
     world.clients[0].left = 1_000;
-    world.run_until(600_000, "completion", all_done)?;
+    world.run_until(120_000, "completion", all_done)?;
     world.start(away);
     Ok((world, away))
 }
@@ -145,30 +145,6 @@ fn a_snapshot_arrives_although_each_part_takes_long() {
             assert_eq!(world.counter(away, metrics::DOWNLOADS_BEGUN), 1);
             let parts = world.counter(away, metrics::SNAPSHOT_PARTS_ASKED);
             assert!(parts > 8, "{parts} parts");
-            Ok(())
-        });
-    }
-}
-
-/// No fixed time allows for 1 Mbit/s.
-#[test]
-fn a_very_narrow_link_does_not_fill_with_copies() {
-    for needs_snapshot in [false, true] {
-        with_seeds(1, |seed| {
-            let mut plan = narrow(seed);
-            plan.links.bytes_per_s = Some(BYTES_PER_S / 10);
-            plan.limits.fetch_bytes_max = 512 << 10;
-            if needs_snapshot {
-                plan.segment_bytes = 2 << 20;
-                plan.limits.snapshot_distance_bytes = 2 << 20;
-                plan.limits.log_kept_bytes = 0;
-            }
-            let (mut world, away) = left_behind(plan, 1_000)?;
-            // The others got the same values at the full rate of their link.
-            let writing_ms = world.now / MS;
-            world.run_until(writing_ms * 5 / 4, "agreement", all_equal)?;
-            let downloads = world.counter(away, metrics::DOWNLOADS_BEGUN);
-            assert_eq!(downloads, u64::from(needs_snapshot));
             Ok(())
         });
     }

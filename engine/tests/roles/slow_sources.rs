@@ -1,0 +1,80 @@
+//! A replica catches up over 1 Mbit/s, which no fixed time allows for. As in QUIC, whatever is sent waits and arrives.
+
+use std::collections::{HashSet, VecDeque};
+
+use synod_engine::ids::Slot;
+use synod_engine::message::{Chosen, Message, SnapshotInfo, SnapshotPart, Value};
+
+use crate::ballot;
+use crate::one::{One, config, leading};
+
+const BYTES_PER_MS: u64 = 125;
+const VALUE_BYTES: u64 = 50_000;
+const SNAPSHOT: SnapshotInfo = SnapshotInfo {
+    slot: Slot(9_000),
+    bytes: 1 << 30,
+    checksum: 1,
+};
+
+/// Where the answer to a request begins, its length, and the answer.
+fn answer(request: &Message) -> Option<(u64, u64, Message)> {
+    match request {
+        Message::Fetch(fetch) => {
+            let (from, count) = (fetch.from, (fetch.through.0 + 1 - fetch.from.0).min(20));
+            let values = vec![Value::from(vec![0; VALUE_BYTES as usize]); count as usize];
+            Some((
+                from.0,
+                count * VALUE_BYTES,
+                Message::Chosen(Chosen { from, values }),
+            ))
+        }
+        Message::FetchSnapshot(fetch) => {
+            let part = SnapshotPart {
+                snapshot: SNAPSHOT,
+                offset: fetch.offset,
+                bytes: vec![0; fetch.bytes as usize].into(),
+            };
+            Some((
+                fetch.offset,
+                fetch.bytes.into(),
+                Message::SnapshotPart(part),
+            ))
+        }
+        _ => None,
+    }
+}
+
+/// How many answers that are sent in three minutes are new, and how many are copies.
+fn answers(trim_floor: Slot) -> (usize, usize) {
+    let (mut one, mut heartbeat) = (One::new(config(3)), leading(ballot(1, 2), 10_000));
+    if let Message::Heartbeat(heartbeat) = &mut heartbeat {
+        heartbeat.trim_floor = trim_floor;
+    }
+    let (mut link, mut busy_until) = (VecDeque::new(), 0);
+    let (mut seen, mut copies) = (HashSet::new(), 0);
+    for ms in (0..180_000).step_by(30) {
+        let mut sent = one.at(ms).receive(2, heartbeat.clone());
+        if link.front().is_some_and(|(at, _)| *at <= ms) {
+            sent.extend(one.receive(2, link.pop_front().unwrap().1));
+        }
+        sent.extend(one.tick());
+        for (start, bytes, message) in sent.iter().filter_map(|each| answer(&each.message)) {
+            copies += usize::from(!seen.insert(start));
+            busy_until = busy_until.max(ms) + bytes / BYTES_PER_MS;
+            link.push_back((busy_until, message));
+        }
+    }
+    (seen.len(), copies)
+}
+
+#[test]
+fn only_the_first_fetch_brings_copies() {
+    let (new, copies) = answers(Slot(1));
+    assert!(new > 20 && copies <= 6, "{new} new, {copies} copies");
+}
+
+#[test]
+fn only_the_first_part_of_a_snapshot_brings_copies() {
+    let (new, copies) = answers(SNAPSHOT.slot);
+    assert!(new > 80 && copies <= 2, "{new} new, {copies} copies");
+}
