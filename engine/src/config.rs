@@ -51,7 +51,7 @@ pub struct Timers {
     /// A leader whose disk completes nothing for this long steps down.
     pub disk_stall_ns: u64,
     /// The minimum interval between slots while others are in flight. With a commit latency of `l`, up to `l / pace`
-    /// slots are in flight: the minimum of two on a LAN, the whole window on a WAN.
+    /// slots are in flight: the minimum of two on a LAN, the whole window on a WAN. Questions for queries keep this interval too.
     pub slot_pace_ns: u64,
     /// A batch waits at most this long for the rest of a burst of requests, and three times as long in a stream of them; see [`crate::paxos::gathering`].
     pub gather_ns: u64,
@@ -138,7 +138,7 @@ pub struct Limits {
     pub cache_bytes_max: usize,
     /// Bytes of one answer to a Fetch.
     pub fetch_bytes_max: usize,
-    /// Concurrent fetches by a replica that is catching up.
+    /// Concurrent fetches by a replica that is catching up. A long path gets more: [`Config::far_fetches_max`].
     pub fetches_max: usize,
     /// The share of its throughput that a leader gives up while a replica that was away would not catch up otherwise; see
     /// [`crate::paxos::throttle`].
