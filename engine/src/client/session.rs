@@ -70,7 +70,7 @@ pub struct Session {
     postponed_until: Time,
     /// The target may not know yet that this connection belongs to the session.
     attach_due: bool,
-    /// Everything was resent because the target did not know this connection. Whatever it refused before that is
+    /// Everything was resent because the target did not know this connection. Requests that it refused before that are
     /// irrelevant.
     attaching: bool,
     /// Nothing has come back for too long: until something does, only the oldest request is sent.
@@ -268,12 +268,12 @@ impl Session {
                 self.spare_leader(now);
             }
             ServerMessage::Opened { token, session } => self.on_opened(now, from, token, session),
-            ServerMessage::Replies(replies) => self.on_replies(now, replies),
+            ServerMessage::Replies(replies) => self.on_replies(now, from, replies),
             ServerMessage::Gone {
                 session,
                 first,
                 end,
-            } => self.on_gone(now, session, first, end),
+            } => self.on_gone(now, from, session, first, end),
             ServerMessage::Closed { session } => self.on_closed(session),
             ServerMessage::Held { session, end, .. } => self.on_held(session, end),
             ServerMessage::Refused(refused) => self.on_refused(now, from, &refused),

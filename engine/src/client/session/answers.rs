@@ -23,7 +23,7 @@ impl Session {
         }
     }
 
-    pub(super) fn on_replies(&mut self, now: Time, mut replies: Replies) {
+    pub(super) fn on_replies(&mut self, now: Time, from: ReplicaId, mut replies: Replies) {
         let acknowledged = self.runs.acknowledged();
         let end = replies.first.plus(replies.count);
         if self.id() != Some(replies.session) || end > self.sent_below {
@@ -42,13 +42,14 @@ impl Session {
         skip_items(&mut replies.replies, seen);
         replies.first = acknowledged;
         replies.count -= seen;
-        self.acknowledge(now, end, u64::from(replies.count));
+        self.acknowledge(now, from, end, u64::from(replies.count));
         self.events.push_back(Event::Replies(replies));
     }
 
     pub(super) fn on_gone(
         &mut self,
         now: Time,
+        from: ReplicaId,
         session: SessionId,
         first: CommandNumber,
         end: CommandNumber,
@@ -61,7 +62,7 @@ impl Session {
             return self.resend(now, acknowledged);
         }
         let count = end.0 - acknowledged.0;
-        self.acknowledge(now, end, count);
+        self.acknowledge(now, from, end, count);
         self.events.push_back(Event::Gone {
             first: acknowledged,
             // This cannot exceed the limit on outstanding commands, which has 32 bits.
@@ -69,7 +70,9 @@ impl Session {
         });
     }
 
-    fn acknowledge(&mut self, now: Time, end: CommandNumber, count: u64) {
+    fn acknowledge(&mut self, now: Time, from: ReplicaId, end: CommandNumber, count: u64) {
+        // Every replica replies that has ever been attached to. That says nothing about the target.
+        self.attaching &= self.routing.target() != Some(from);
         self.runs.note_answer(now);
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
@@ -84,7 +87,6 @@ impl Session {
         self.resent_from = None;
         self.wait_from(now);
         self.retry_factor = 1;
-        self.attaching = false;
         self.probing = false;
     }
 
@@ -111,14 +113,15 @@ impl Session {
         if !ours || self.routing.target() != Some(from) {
             return;
         }
+        // Only an Attach is refused, or undone by a late one over another connection, without the number of a command.
+        let is_about_attach = self.id().is_some() && refused.expected == CommandNumber(0);
         match refused.reason {
             Reason::Busy { retry_after_us } => {
                 self.counters.busy += 1;
                 let pause = (u64::from(retry_after_us) * 1_000).min(BUSY_NS_MAX);
                 self.paused_until = Some(now.plus(pause));
                 self.probing = false;
-                // Only an Attach is refused without the number of a command.
-                self.attach_due |= self.id().is_some() && refused.expected == CommandNumber(0);
+                self.attach_due |= is_about_attach;
                 // A refusal as busy shows that the replica is alive.
                 self.wait_from(now);
                 self.rewind(refused.expected);
@@ -133,7 +136,7 @@ impl Session {
             }
             // This concerns queries.
             Reason::NotCurrent => {}
-            Reason::NotAttached if self.attaching => {}
+            Reason::NotAttached if self.attaching && !is_about_attach => {}
             Reason::NotAttached => {
                 self.restart(now);
                 self.attaching = true;

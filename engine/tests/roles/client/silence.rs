@@ -29,6 +29,14 @@ fn until_resent(client: &mut Session) -> Vec<u64> {
     }
 }
 
+fn not_attached(command: u64) -> ServerMessage {
+    ServerMessage::Refused(Refused {
+        session: SessionId(9),
+        expected: CommandNumber(command),
+        reason: Reason::NotAttached,
+    })
+}
+
 fn nobody_leads() -> ServerMessage {
     let (ballot, leader) = (ballot(1, 1), None);
     ServerMessage::Leader { ballot, leader }
@@ -52,15 +60,10 @@ fn a_new_leader_gets_everything_at_once() {
 
 #[test]
 fn a_leader_is_not_waited_for_if_something_may_be_lost() {
-    let not_attached = ServerMessage::Refused(Refused {
-        session: SessionId(9),
-        expected: CommandNumber(1),
-        reason: Reason::NotAttached,
-    });
     for message in [
         None,
         Some(nobody_leads()),
-        Some(not_attached),
+        Some(not_attached(1)),
         Some(answer(2)),
     ] {
         let mut client = waiting();
@@ -71,6 +74,40 @@ fn a_leader_is_not_waited_for_if_something_may_be_lost() {
         }
         sent(&mut client, Time(0));
         assert_eq!(until_resent(&mut client), [500], "{message:?}");
+    }
+}
+
+/// An Attach may still be on its way over each former connection.
+#[test]
+fn a_session_is_attached_again_each_time_that_another_connection_takes_it() {
+    let mut client = waiting();
+    let frames = [0, 1, 0, 1].map(|command| {
+        client.on_message(Time(0), ReplicaId(1), not_attached(command));
+        sent(&mut client, Time(0)).len()
+    });
+    assert_eq!(frames, [3, 0, 3, 0]);
+}
+
+#[test]
+fn only_an_answer_of_the_target_shows_that_the_session_is_attached_there() {
+    let (session, first, end) = (SessionId(9), CommandNumber(1), CommandNumber(2));
+    for message in [
+        reply(first),
+        ServerMessage::Gone {
+            session,
+            first,
+            end,
+        },
+    ] {
+        let resent_ms = [1, 2].map(|from| {
+            let mut client = waiting();
+            client.submit(Time(0), ONE, 1).unwrap();
+            client.on_message(Time(0), ReplicaId(1), not_attached(1));
+            sent(&mut client, Time(0));
+            client.on_message(Time(0), ReplicaId(from), message.clone());
+            until_resent(&mut client).pop().unwrap()
+        });
+        assert_eq!(resent_ms, [2_300, 500], "{message:?}");
     }
 }
 
