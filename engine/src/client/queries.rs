@@ -15,6 +15,8 @@ pub struct PendingQueries {
     cursor: CommandNumber,
     /// The last answer that came before those that precede it, as long as they are missing.
     overtaker: Option<CommandNumber>,
+    /// Such answers were dropped only for queries below this one.
+    dropped_below: CommandNumber,
     /// The queries from this one on had not been sent yet when the others were last repeated because of that.
     repeated_below: CommandNumber,
     paused_until: Option<Time>,
@@ -31,6 +33,7 @@ impl PendingQueries {
             runs: Runs::new(first, request_bytes_max),
             cursor: first,
             overtaker: None,
+            dropped_below: first,
             repeated_below: first,
             paused_until: None,
             waiting_since: Time::default(),
@@ -52,7 +55,7 @@ impl PendingQueries {
     /// Sends everything again, to whichever replica is now the target.
     pub fn restart(&mut self, now: Time) {
         self.cursor = self.runs.acknowledged();
-        self.overtaker = None;
+        (self.overtaker, self.dropped_below) = (None, self.cursor);
         self.paused_until = None;
         self.waiting_since = now;
     }
@@ -85,6 +88,7 @@ impl PendingQueries {
             return None;
         }
         if answers.first > acknowledged {
+            self.dropped_below = self.dropped_below.max(end);
             // Answers with rising numbers belong to one round of queries, and that is repeated only once.
             let before = self.overtaker.replace(answers.first);
             if before.is_none_or(|before| answers.first <= before) {
@@ -105,7 +109,7 @@ impl PendingQueries {
 
     /// Whether an answer was dropped because it came before its turn.
     pub fn are_overtaken(&self) -> bool {
-        self.overtaker.is_some()
+        self.runs.acknowledged() < self.dropped_below
     }
 
     /// The target has sent these answers. If they are known already, it is working through what was sent twice, and is not silent.
@@ -147,7 +151,7 @@ impl PendingQueries {
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
         self.overtaker.take_if(|number| *number < end);
-        if self.overtaker.is_some() && end >= self.repeated_below {
+        if self.are_overtaken() && end >= self.repeated_below {
             // That query was sent only once, so no second answer will come.
             self.repeat();
         }

@@ -1,5 +1,6 @@
 //! A client whose replicas send it away.
 
+mod overtaking;
 mod silence;
 
 use std::collections::VecDeque;
@@ -193,41 +194,6 @@ fn queries_are_repeated_when_their_connection_is_replaced() {
     let mut client = reading();
     client.on_connected(Time(0), ReplicaId(2));
     assert_eq!(sent(&mut client, Time(0)), [2]);
-}
-
-#[test]
-fn queries_are_repeated_once_however_many_answers_overtake_the_first() {
-    let (mut client, now) = (reading(), Time(0));
-    for _ in 2..=9 {
-        client.query(now, ONE, 1).unwrap();
-        sent(&mut client, now);
-    }
-    let mut repeats = |numbers: &[u64]| {
-        let repeated = numbers.iter().filter(|number| {
-            client.on_message(now, ReplicaId(2), answer(**number));
-            !sent(&mut client, now).is_empty()
-        });
-        repeated.copied().collect::<Vec<_>>()
-    };
-    assert_eq!(repeats(&[2, 3, 4]), [2]);
-    assert_eq!(repeats(&[2, 3, 4]), [2], "the repetition is overtaken too");
-    assert_eq!(repeats(&[1, 2, 3, 4, 6, 7]), [6]);
-}
-
-#[test]
-fn a_query_that_came_after_a_repetition_is_repeated_too_if_its_answer_was_dropped() {
-    let (mut client, now) = (reading(), Time(0));
-    for number in [2, 3] {
-        client.query(now, ONE, 1).unwrap();
-        sent(&mut client, now);
-        client.on_message(now, ReplicaId(2), answer(number));
-        sent(&mut client, now);
-    }
-    let repeats = [1, 2].map(|number| {
-        client.on_message(now, ReplicaId(2), answer(number));
-        sent(&mut client, now).len()
-    });
-    assert_eq!(repeats, [0, 1]);
 }
 
 /// The client ignores further refusals for the same reason while it believes that it is attaching.
