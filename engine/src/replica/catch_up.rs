@@ -33,10 +33,12 @@ impl Replica {
         };
         self.fetches.note_answer(now, bytes, &self.config);
         self.take_answers(now, before, out);
-        // Still behind: the next part is requested at once.
         if asked {
             let round_trip_ns = self.election.round_trips.ns(from);
             self.fetches.count_answer(now, round_trip_ns);
+        }
+        // Still behind: the next part is requested at once, and answers that are left over wait only for the disk.
+        if asked || self.fetches.has_next(self.slots.commit_index()) {
             self.catch_up(now, 0, out);
         }
         self.after_answers(now, before, out);

@@ -28,7 +28,7 @@ use super::one::{MS, chosen, config, fetch};
 #[derive(Default)]
 struct World {
     durable: u64,
-    /// Whether the reader takes no question.
+    /// Whether the reader takes no question until an answer is taken from it.
     busy: bool,
     reads: Vec<(Slot, Slot)>,
     answers: VecDeque<WalRead>,
@@ -63,7 +63,9 @@ impl Wal for Handle {
     }
 
     fn take_read(&mut self) -> Result<Option<WalRead>, WalError> {
-        Ok(self.0.borrow_mut().answers.pop_front())
+        let mut world = self.0.borrow_mut();
+        world.busy &= world.answers.is_empty();
+        Ok(world.answers.pop_front())
     }
 
     fn trim(&mut self, _floor: Slot) {}
@@ -221,6 +223,16 @@ fn only_so_many_reads_wait_and_the_rest_is_dropped_and_counted() {
     busy.turn(3, Vec::new());
     assert_eq!(busy.world.0.borrow().reads.len(), 17);
     assert_eq!(busy.count(metrics::READS_DROPPED), 2);
+}
+
+#[test]
+fn a_read_that_waits_begins_in_the_turn_in_which_another_one_ends() {
+    let mut fixture = Fixture::with_two_slots();
+    fixture.turn(1, vec![arrival(2, &fetch(1, 1))]);
+    fixture.world.0.borrow_mut().busy = true;
+    fixture.answer(1, vec![no_command()]);
+    fixture.turn(2, vec![arrival(2, &fetch(2, 2))]);
+    assert_eq!(fixture.world.0.borrow().reads.len(), 2);
 }
 
 #[test]

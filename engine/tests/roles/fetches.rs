@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
+use synod_engine::config::Config;
 use synod_engine::ids::{ReplicaId, Slot, Time};
 use synod_engine::message::{HeartbeatRole, Message, Value};
 use synod_engine::metrics;
@@ -11,7 +12,7 @@ use synod_engine::paxos::fetches::{FetchRange, Fetches};
 use synod_engine::replica::Input;
 
 use super::ballot;
-use super::one::{MS, One, accept, chosen, config, heartbeat, prepare, value};
+use super::one::{MS, One, accept, chosen, config, heartbeat, leading, prepare, promise, value};
 
 const FULL: usize = 1_000;
 const RETRY_NS: u64 = 40;
@@ -274,23 +275,56 @@ fn so_it_is_if_another_answer_has_come_meanwhile() {
     );
 }
 
-#[test]
-fn answers_that_are_too_many_for_one_turn_follow_with_the_next_sync() {
-    let mut config = config(3);
+/// It has slots 1 and 2, and keeps an answer for each slot from 4 to 8. Its disk hangs.
+fn keeping_answers(mut config: Config, role: HeartbeatRole) -> One {
     config.limits.fetch_bytes_max = 2;
     let mut one = One::new(config);
-    for ms in [0, 200] {
-        one.at(ms)
-            .receive(2, heartbeat(ballot(1, 2), HeartbeatRole::Leader, 8));
+    if role == HeartbeatRole::Candidate {
+        let ballot = one.stand();
+        one.receive(2, promise(ballot, 8, &[]));
+    } else {
+        one.receive(2, leading(ballot(1, 2), 8));
+        one.at(200).receive(2, leading(ballot(1, 2), 8));
+        one.tick();
     }
-    one.tick();
     one.receive(2, chosen(1, &["a", "b"]));
     one.disk_hangs = true;
-    for slot in [4, 5, 6, 7, 8, 3] {
+    for slot in 4..=8 {
         one.receive(2, chosen(slot, &["x"]));
     }
-    assert_eq!(one.replica.commit_index(), Slot(6));
+    one
+}
+
+#[test]
+fn answers_that_are_too_many_for_one_turn_follow_with_the_next_sync() {
+    // Nobody waits for the second one any more.
+    for (missing, reached) in [(chosen(3, &["x"]), 6), (chosen(2, &["b", "x"]), 7)] {
+        let mut one = keeping_answers(config(3), HeartbeatRole::Follower);
+        one.receive(2, missing);
+        assert_eq!(one.replica.commit_index(), Slot(reached));
+        one.disk();
+        assert_eq!(one.replica.commit_index(), Slot(8));
+    }
+}
+
+#[test]
+fn a_candidate_leads_as_soon_as_it_has_learned_from_those() {
+    let mut one = keeping_answers(config(3), HeartbeatRole::Candidate);
+    one.receive(2, chosen(3, &["x"]));
+    assert_eq!(one.count(metrics::LEADERSHIPS), 0);
     one.disk();
+    assert_eq!(one.count(metrics::LEADERSHIPS), 1);
+}
+
+#[test]
+fn answers_are_kept_while_the_disk_has_no_room_for_them() {
+    let mut config = config(3);
+    config.limits.unsynced_bytes_max = 400;
+    let mut one = keeping_answers(config, HeartbeatRole::Follower);
+    one.receive(2, chosen(3, &["x"]));
+    assert!(one.replica.commit_index() < Slot(6));
+    one.disk_hangs = false;
+    assert_eq!(one.disk(), []);
     assert_eq!(one.replica.commit_index(), Slot(8));
 }
 
