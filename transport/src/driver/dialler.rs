@@ -114,7 +114,7 @@ impl Dialler {
 
     /// Whether a call was answered, and its connection has not ended.
     pub fn is_connected(&self) -> bool {
-        self.next.is_none()
+        self.connection.is_some()
     }
 
     /// That connection.
