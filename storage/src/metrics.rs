@@ -46,7 +46,7 @@ synod_engine::define_metrics! {
     // Reading the log.
     /// Reads of slots for peers or for this replica.
     WAL_READS: Counter, Times;
-    /// Reads refused because too many were under way.
+    /// Attempts to begin a read while too many were under way. Such a read waits, and counts again each time.
     WAL_READS_REFUSED: Counter, Times;
     /// Reads that met a damaged part of the log.
     WAL_READS_DAMAGED: Counter, Times;
