@@ -91,6 +91,7 @@ pub struct Counters {
     pub protocol_violations: Counter,
     /// Packets that were sent twice, because their path is long and loses some.
     pub udp_copied_packets: Counter,
+    pub udp_resets_omitted: Counter,
     pub fragments: FragmentCounters,
 }
 
@@ -185,6 +186,7 @@ impl Counters {
 
     fn report_datagrams(&self, report: &mut Report<'_>) {
         report(metrics::UDP_COPIED_PACKETS, self.udp_copied_packets.get());
+        report(metrics::UDP_RESETS_OMITTED, self.udp_resets_omitted.get());
         report(
             metrics::UDP_REASSEMBLED_PACKETS,
             self.fragments.reassembled_packets.get(),

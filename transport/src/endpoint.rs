@@ -71,6 +71,8 @@ pub const CLIENT_KEEP_ALIVE: Duration = Duration::from_millis(1_500);
 /// after a third of that time, which is less than the half minute for which a NAT remembers it.
 pub const CROWD_FROM: usize = 128;
 pub const CROWD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time between two stateless resets. With quinn's default, all clients of a replica that has restarted would share fifty a second.
+pub const RESET_INTERVAL: Duration = Duration::from_micros(100);
 
 /// Assumed until a round trip has been measured. The first packet is retransmitted after 3 × this, with doubling
 /// delays. A peer that starts in the meantime answers the next one, so the default of 333 ms would cost a second.
@@ -351,8 +353,7 @@ fn surviving_config(identity: &Identity, seed: Option<Seed>) -> EndpointConfig {
     let mut config = EndpointConfig::new(Arc::new(key));
     config.supported_versions(vec![QUIC_VERSION]);
     config.cid_generator(move || Box::new(ConnectionIds::new(ids.clone(), seed)));
-    // By default, all callers together would get fifty resets a second. Each is shorter than the packet that it answers.
-    config.min_reset_interval(Duration::ZERO);
+    config.min_reset_interval(RESET_INTERVAL);
     config
 }
 

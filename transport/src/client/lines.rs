@@ -123,7 +123,7 @@ impl Lines {
                     self.responses.push_back((socket, transmit, contents));
                 }
                 Came::Caller(caller) => self.connections.quic.ignore(*caller),
-                Came::Answer(..) | Came::Nothing => {}
+                Came::Answer(..) | Came::OverResetLimit | Came::Nothing => {}
             }
         }
     }

@@ -20,6 +20,7 @@ use super::output_queue::{OutputQueue, Sender};
 use super::peer::PeerStreams;
 use super::received::{Packet, Received};
 use super::redundancy::{PathState, ROUND_TRIP_MIN, Redundancy};
+use super::reset_limit::ResetLimit;
 use crate::gso::packets_of;
 use crate::handshake_limiter::HandshakePermit;
 use crate::holder::ClientIdentity;
@@ -118,6 +119,7 @@ pub struct Connections<S = Stage> {
     /// It begins handshakes, and answers packets that belong to no connection.
     pub quic: quinn_proto::Endpoint,
     routes: Routes,
+    resets: ResetLimit,
     may_fragment: bool,
     all: Vec<Option<Box<Connection<S>>>>,
     notes: Vec<Note>,
@@ -147,15 +149,24 @@ pub enum Came {
     Caller(Box<Incoming>),
     /// An answer to somebody without a connection.
     Answer(Transmit, Vec<u8>),
+    /// It belongs to no connection, and too many others have just been told so.
+    OverResetLimit,
     Nothing,
 }
 
 impl<S: Prefetch> Connections<S> {
     /// `may_fragment` tells whether the network may divide datagrams, so that the path's MTU cannot be discovered.
-    pub fn new(config: EndpointConfig, may_fragment: bool, seed: Option<Seed>) -> Connections<S> {
+    pub fn new(
+        mut config: EndpointConfig,
+        may_fragment: bool,
+        seed: Option<Seed>,
+    ) -> Connections<S> {
+        // `resets` takes the place of this limit.
+        config.min_reset_interval(Duration::ZERO);
         Connections {
             quic: quinn_proto::Endpoint::new(Arc::new(config), None, false, seed.map(Seed::bytes)),
             routes: Routes::default(),
+            resets: ResetLimit::default(),
             may_fragment,
             all: Vec::new(),
             notes: Vec::new(),
@@ -186,7 +197,14 @@ impl<S: Prefetch> Connections<S> {
                     self.known(at).quic.receive_reset(now);
                     Came::For(at)
                 }
-                None => self.pass_to_quinn(now, received, &packet),
+                None if self.resets.is_reached(now) => Came::OverResetLimit,
+                None => {
+                    let came = self.pass_to_quinn(now, received, &packet);
+                    if matches!(came, Came::Answer(..)) {
+                        self.resets.note_sent(now);
+                    }
+                    came
+                }
             },
         }
     }

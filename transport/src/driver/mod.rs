@@ -29,6 +29,7 @@ pub mod received;
 mod redundancy;
 mod refusals;
 mod renewals;
+mod reset_limit;
 pub mod socket;
 pub mod streams;
 pub mod trains;

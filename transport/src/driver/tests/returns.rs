@@ -7,6 +7,8 @@ use synod_engine::wire::Lane;
 
 use super::world::{World, address};
 use super::{SECOND, millis};
+use crate::driver::reset_limit::BURST_MAX;
+use crate::endpoint::RESET_INTERVAL;
 
 fn lose_everything(world: &mut World, time: Duration) {
     world.path.lost_percent = 100;
@@ -48,4 +50,28 @@ fn an_invitation_spares_the_wait_for_the_dead_addresses_of_a_name() {
     world.endpoint(0).resolved(ReplicaId(2), Ok(addresses));
     world.run(millis(900), false);
     world.expect_links();
+}
+
+#[test]
+fn a_stranger_who_replays_a_packet_draws_only_so_many_resets() {
+    let mut world = World::new(2, 27);
+    world.run(SECOND, false);
+    world.send_frame(0, 1, Lane::Data, 100);
+    world.run(world.path.delay / 2, false);
+    let packet = world.overhear(1);
+    world.wait(world.path.delay);
+    world.start(1);
+    let resets = |world: &mut World, packet: &[u8]| {
+        let is_answered = |_: &u32| {
+            world.call_with(1, ([192, 0, 2, 1], 9).into(), packet);
+            world.answers_stranger(1)
+        };
+        (0..2 * BURST_MAX).filter(is_answered).count() as u32
+    };
+    assert_eq!(resets(&mut world, &[0x40; 100]), 0, "an id that is made up");
+    assert_eq!(resets(&mut world, &packet), BURST_MAX);
+    let omitted = world.sum(|counters| counters.udp_resets_omitted.get());
+    assert_eq!(omitted, u64::from(BURST_MAX));
+    world.wait(7 * RESET_INTERVAL);
+    assert_eq!(resets(&mut world, &packet), 7);
 }

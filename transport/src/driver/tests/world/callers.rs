@@ -53,7 +53,13 @@ impl World {
         self.call_with(at, address(peer), &bytes);
     }
 
-    fn call_with(&mut self, at: usize, from: SocketAddr, bytes: &[u8]) {
+    /// A datagram that is on its way to this replica.
+    pub fn overhear(&self, at: usize) -> Vec<u8> {
+        let found = self.datagrams.values().find(|each| each.to == address(at));
+        found.expect("something is on its way").bytes.clone()
+    }
+
+    pub fn call_with(&mut self, at: usize, from: SocketAddr, bytes: &[u8]) {
         self.endpoint(at).receive(Received {
             from,
             to: None,
