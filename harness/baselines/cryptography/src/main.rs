@@ -3,7 +3,8 @@
 //! ```text
 //! cargo run --release --package synod-cryptography
 //! ```
-//! The libraries take turns. Each figure is the median of all turns, with the lowest and the highest.
+//! The libraries take turns. Each figure is the median of all turns, with the lowest and the highest. A second table shows
+//! what would be saved if a packet were not copied before it is encrypted.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -15,6 +16,8 @@ const HEADER: [u8; 20] = [0x4f; 20];
 const KEY: [u8; 16] = [7; 16];
 const TURNS: usize = 15;
 const TURN: Duration = Duration::from_millis(50);
+/// Contents that fit into the cache of a core, and some that fit into no cache.
+const SOURCE_BYTES: [usize; 2] = [256 << 10, 256 << 20];
 
 fn nonce(number: u64) -> [u8; 12] {
     let mut nonce = [0; 12];
@@ -78,6 +81,39 @@ fn summary(mut times: Vec<f64>) -> String {
     format!("{:.0} ({lowest:.0}–{highest:.0})", times[times.len() / 2])
 }
 
+/// The contents of a packet lie elsewhere, and are the next ones of `source` each time.
+fn from_elsewhere(source: &[u8], packet: &mut [u8], copies: bool) -> f64 {
+    use aegis::aegis128l::Aegis128L;
+    let mut contents = source.chunks_exact(packet.len()).cycle();
+    time(|number| {
+        let contents = contents.next().expect("the source is longer than a packet");
+        let cipher = Aegis128L::<16>::new(&KEY, &u128::from(number).to_le_bytes());
+        if copies {
+            packet.copy_from_slice(contents);
+            black_box(cipher.encrypt_in_place(packet, &HEADER));
+        } else {
+            let mut encryptor = cipher.encryptor(&HEADER);
+            encryptor.update(contents, packet);
+            black_box(encryptor.finalize());
+        }
+    })
+}
+
+fn compare_copying() {
+    println!(
+        "\n| Bytes | Source, KiB | Copied and encrypted, ns | In one pass, ns |\n|--:|--:|--:|--:|"
+    );
+    for source in SOURCE_BYTES.map(|bytes| vec![1; bytes]) {
+        for bytes in PACKET_BYTES {
+            let mut packet = vec![1; bytes];
+            let mut turn = |copies| from_elsewhere(&source, &mut packet, copies);
+            let (copied, direct) = (0..TURNS).map(|_| (turn(true), turn(false))).unzip();
+            let times = [copied, direct].map(summary).join(" | ");
+            println!("| {bytes} | {} | {times} |", source.len() >> 10);
+        }
+    }
+}
+
 fn main() {
     println!(
         "| Bytes | ring, ns | aws-lc, ns | AEGIS-128L, ns | AEGIS-128X2, ns |\n|--:|--:|--:|--:|--:|"
@@ -92,4 +128,5 @@ fn main() {
         }
         println!("| {bytes} | {} |", times.map(summary).join(" | "));
     }
+    compare_copying();
 }
