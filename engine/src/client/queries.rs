@@ -15,7 +15,7 @@ pub struct PendingQueries {
     cursor: CommandNumber,
     /// The last answer that came before those that precede it, as long as they are missing.
     overtaker: Option<CommandNumber>,
-    /// Such answers were dropped only for queries below this one.
+    /// The number after the last query whose answer was dropped for that reason.
     dropped_below: CommandNumber,
     /// The queries from this one on had not been sent yet when the others were last repeated because of that.
     repeated_below: CommandNumber,

@@ -29,6 +29,7 @@ impl Session {
         if self.id() != Some(replies.session) || end > self.sent_below {
             return;
         }
+        self.note_attached(from);
         if end <= acknowledged {
             // The next replies wait behind such copies, and another request would only add to them.
             self.slow_until = now.plus(self.config.retry_after_ns);
@@ -42,7 +43,7 @@ impl Session {
         skip_items(&mut replies.replies, seen);
         replies.first = acknowledged;
         replies.count -= seen;
-        self.acknowledge(now, from, end, u64::from(replies.count));
+        self.acknowledge(now, end, u64::from(replies.count));
         self.events.push_back(Event::Replies(replies));
     }
 
@@ -58,11 +59,12 @@ impl Session {
         if self.id() != Some(session) || end <= acknowledged || end > self.sent_below {
             return;
         }
+        self.note_attached(from);
         if first > acknowledged {
             return self.resend(now, acknowledged);
         }
         let count = end.0 - acknowledged.0;
-        self.acknowledge(now, from, end, count);
+        self.acknowledge(now, end, count);
         self.events.push_back(Event::Gone {
             first: acknowledged,
             // This cannot exceed the limit on outstanding commands, which has 32 bits.
@@ -70,9 +72,12 @@ impl Session {
         });
     }
 
-    fn acknowledge(&mut self, now: Time, from: ReplicaId, end: CommandNumber, count: u64) {
-        // Every replica replies that has ever been attached to. That says nothing about the target.
-        self.attaching &= self.routing.target() != Some(from);
+    /// Any replica that the session was ever attached to may reply, which says nothing about the target.
+    fn note_attached(&mut self, to: ReplicaId) {
+        self.attaching &= self.routing.target() != Some(to);
+    }
+
+    fn acknowledge(&mut self, now: Time, end: CommandNumber, count: u64) {
         self.runs.note_answer(now);
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
@@ -113,7 +118,7 @@ impl Session {
         if !ours || self.routing.target() != Some(from) {
             return;
         }
-        // Only an Attach is refused, or undone by a late one over another connection, without the number of a command.
+        // Number 0 means that an Attach was refused, or that a late one has given the session to another connection.
         let is_about_attach = self.id().is_some() && refused.expected == CommandNumber(0);
         match refused.reason {
             Reason::Busy { retry_after_us } => {

@@ -91,23 +91,27 @@ fn a_session_is_attached_again_each_time_that_another_connection_takes_it() {
 #[test]
 fn only_an_answer_of_the_target_shows_that_the_session_is_attached_there() {
     let (session, first, end) = (SessionId(9), CommandNumber(1), CommandNumber(2));
-    for message in [
-        reply(first),
-        ServerMessage::Gone {
-            session,
-            first,
-            end,
-        },
+    let gone = ServerMessage::Gone {
+        session,
+        first,
+        end,
+    };
+    for (message, senders, expected_ms) in [
+        (reply(first), &[1][..], 2_300),
+        (reply(first), &[2], 500),
+        (reply(first), &[2, 1], 2_800),
+        (gone.clone(), &[1], 2_300),
+        (gone, &[2], 500),
     ] {
-        let resent_ms = [1, 2].map(|from| {
-            let mut client = waiting();
-            client.submit(Time(0), ONE, 1).unwrap();
-            client.on_message(Time(0), ReplicaId(1), not_attached(1));
-            sent(&mut client, Time(0));
-            client.on_message(Time(0), ReplicaId(from), message.clone());
-            until_resent(&mut client).pop().unwrap()
-        });
-        assert_eq!(resent_ms, [2_300, 500], "{message:?}");
+        let mut client = waiting();
+        client.submit(Time(0), ONE, 1).unwrap();
+        client.on_message(Time(0), ReplicaId(1), not_attached(1));
+        sent(&mut client, Time(0));
+        for from in senders {
+            client.on_message(Time(0), ReplicaId(*from), message.clone());
+        }
+        let resent_ms = until_resent(&mut client).pop();
+        assert_eq!(resent_ms, Some(expected_ms), "{message:?} of {senders:?}");
     }
 }
 
