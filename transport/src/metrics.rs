@@ -128,7 +128,7 @@ synod_engine::define_metrics! {
     UDP_SENT_PACKETS: Counter, Packets;
     /// Those of them that were copies, sent because a long path loses packets at random.
     UDP_COPIED_PACKETS: Counter, Packets;
-    /// Packets for unknown connections that were ignored, because stateless resets were at their limit of 10,000 a second.
+    /// Packets for unknown connections that got no answer, because the event loop's own driver had answered too many.
     UDP_RESETS_OMITTED: Counter, Packets;
     /// Packets of QUIC that arrived in several fragments, each of which counts as a packet received.
     UDP_REASSEMBLED_PACKETS: Counter, Packets;

@@ -196,8 +196,11 @@ impl Endpoint {
                     self.current = Some(at);
                 }
                 Came::Caller(incoming) => self.note_caller(*incoming),
-                Came::Answer(transmit, contents) => self.respond(transmit, contents),
-                Came::OverResetLimit => self.counters.udp_resets_omitted.add(1),
+                // Anybody can draw these with short packets, so they leave room for the answers to callers.
+                Came::Answer(transmit, contents) if self.responses.len() < RESPONSES_MAX / 2 => {
+                    self.respond(transmit, contents)
+                }
+                Came::Answer(..) | Came::OverResetLimit => self.counters.udp_resets_omitted.add(1),
                 Came::Nothing => {}
             }
         }

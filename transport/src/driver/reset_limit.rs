@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use crate::endpoint::RESET_INTERVAL;
 
-/// So many may be sent at once, if none was for as many intervals.
+/// The most that are sent at once, after a quiet time.
 pub const BURST_MAX: u32 = 1_000;
 
 #[derive(Default)]

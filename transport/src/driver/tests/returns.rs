@@ -10,6 +10,8 @@ use super::{SECOND, millis};
 use crate::driver::reset_limit::BURST_MAX;
 use crate::endpoint::RESET_INTERVAL;
 
+const STRANGER: ([u8; 4], u16) = ([192, 0, 2, 1], 9);
+
 fn lose_everything(world: &mut World, time: Duration) {
     world.path.lost_percent = 100;
     world.run(time, false);
@@ -52,8 +54,8 @@ fn an_invitation_spares_the_wait_for_the_dead_addresses_of_a_name() {
     world.expect_links();
 }
 
-#[test]
-fn a_stranger_who_replays_a_packet_draws_only_so_many_resets() {
+/// The second replica has restarted since this packet was sent to it.
+fn with_stale_packet() -> (World, Vec<u8>) {
     let mut world = World::new(2, 27);
     world.run(SECOND, false);
     world.send_frame(0, 1, Lane::Data, 100);
@@ -61,17 +63,35 @@ fn a_stranger_who_replays_a_packet_draws_only_so_many_resets() {
     let packet = world.overhear(1);
     world.wait(world.path.delay);
     world.start(1);
+    (world, packet)
+}
+
+fn omitted(world: &World) -> u64 {
+    world.sum(|counters| counters.udp_resets_omitted.get())
+}
+
+#[test]
+fn a_stranger_who_replays_a_packet_draws_only_so_many_resets() {
+    let (mut world, packet) = with_stale_packet();
     let resets = |world: &mut World, packet: &[u8]| {
         let is_answered = |_: &u32| {
-            world.call_with(1, ([192, 0, 2, 1], 9).into(), packet);
+            world.call_with(1, STRANGER.into(), packet);
             world.answers_stranger(1)
         };
         (0..2 * BURST_MAX).filter(is_answered).count() as u32
     };
     assert_eq!(resets(&mut world, &[0x40; 100]), 0, "an id that is made up");
     assert_eq!(resets(&mut world, &packet), BURST_MAX);
-    let omitted = world.sum(|counters| counters.udp_resets_omitted.get());
-    assert_eq!(omitted, u64::from(BURST_MAX));
+    assert_eq!(omitted(&world), u64::from(BURST_MAX));
     world.wait(7 * RESET_INTERVAL);
     assert_eq!(resets(&mut world, &packet), 7);
+}
+
+#[test]
+fn resets_leave_room_for_other_answers() {
+    let (mut world, packet) = with_stale_packet();
+    for _ in 0..300 {
+        world.call_with(1, STRANGER.into(), &packet);
+    }
+    assert_eq!(omitted(&world), 300 - 128);
 }
