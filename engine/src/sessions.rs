@@ -18,6 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::entry::Entry;
 use crate::ids::{CommandNumber, IdMap, Owner, SessionId, Slot};
+use crate::prefetch::ReadAhead;
 use crate::queue::Queue;
 use crate::reply::{RepliesFrame, Scratch, copy_to_keep};
 use crate::seams::{PREFETCH_MAX, StateMachine};
@@ -424,10 +425,13 @@ impl Session {
         let mut frame = RepliesFrame::new(scratch, request.session, next);
         let commands = || request.iter().skip(repeated as usize);
         let mut ahead = commands();
+        // Under a heavy load, a value has left the caches by the time it is chosen.
+        let mut memory = ReadAhead::new(&request.commands);
         for (nth, command) in commands().enumerate() {
             if nth % PREFETCH_MAX == 0 {
                 machine.prefetch(ahead.by_ref().take(PREFETCH_MAX));
             }
+            memory.pass(command);
             frame.push(|reply| machine.apply(command, reply));
         }
         let frame = frame.finish();
