@@ -36,7 +36,7 @@ const CRASH: Scope = Scope {
 };
 
 /// Explores the whole scope. The floor is somewhat below what was found when this was written: a space that shrinks
-/// unnoticed would prove less.
+/// unnoticed would prove less, and one that grows takes minutes.
 fn explore(scope: &Scope, states_min: usize) -> Explored {
     match Search::run(scope) {
         Ok(explored) => {
@@ -45,6 +45,11 @@ fn explore(scope: &Scope, states_min: usize) -> Explored {
             assert!(
                 explored.states >= states_min,
                 "{} states, and there were {states_min} at least",
+                explored.states
+            );
+            assert!(
+                explored.states < 2 * states_min,
+                "{} states take too long; if a new field makes no difference, leave it out in model/fingerprint.rs",
                 explored.states
             );
             explored
@@ -70,11 +75,7 @@ fn the_old_leader_crashes_while_a_new_one_takes_over() {
 
 #[test]
 fn an_acceptor_crashes_while_the_leader_changes() {
-    let states = explore(&ACCEPTOR_CRASHES, 1_800_000).states;
-    assert!(
-        states < 4_000_000,
-        "{states} states take too long; if a new field makes no difference, leave it out in model/fingerprint.rs"
-    );
+    explore(&ACCEPTOR_CRASHES, 1_800_000);
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //!   of the cache: a history has a few hundred bytes, far below any of these;
 //! - the throttle, which only delays batches, and the rate of slots, which only excuses a lag of hundreds;
 //! - how long a peer has lagged or values have waited, which matters only after a dozen heartbeats;
+//! - the sizes and times of answers to fetches, which are too short for a second range to be requested beside them;
 //! - how often values were sent again, which only doubles a timer and would make the states endless;
 //! - whether a gap was reported, where the report is lost and the network repeats every Accept anyway;
 //! - record numbers, but for their distance from what is durable;
@@ -203,6 +204,7 @@ impl Cut {
                 "appended_bytes" | "due_at_bytes" | "gathering" | "throttle" => true,
                 "jump" | "drained_for" | "was_full_before" | "slot_rate" => true,
                 "silent_since" | "silence_ns" | "repeated_at" | "lag" | "slowdown" => true,
+                "recent" | "widest" | "transfer" | "counted_until" => true,
                 "round_seen" => !self.rounds,
                 "gap" => !self.resends,
                 "references" => !self.references,
