@@ -1,5 +1,6 @@
 //! One replica: the roles combined. Inputs go in and plain data comes out, without IO, clock or randomness.
 
+mod cache;
 mod catch_up;
 mod confirmations;
 mod counters;
@@ -129,7 +130,7 @@ impl Replica {
             Input::Change(change) => self.propose(now, change.encode(), out),
             Input::Query => self.on_query(),
             Input::QueryOfFollower => self.read_questions.want(),
-            Input::WantHeld => self.on_want_held(),
+            Input::WantHeld => self.on_want_held(now),
             Input::Message { from, message } => {
                 if ReplicaSet::first(REPLICAS_MAX)
                     .without(self.config.replica)

@@ -12,6 +12,8 @@ pub const CACHE_SLOTS_MAX: u64 = 65_536;
 pub const RECENT_BYTES_MAX: usize = 512 << 10;
 /// A peer that has been silent for so many heartbeats no longer counts as keeping up.
 const SILENT_HEARTBEATS: u64 = 2;
+/// After so many, it is not expected back soon.
+const AWAY_HEARTBEATS: u64 = 100;
 
 /// The commit index in the last heartbeat of each peer. It goes back when a peer has restarted or lost its disk.
 #[derive(Clone, Debug, Default)]
@@ -67,6 +69,12 @@ impl PeerCommitIndexes {
     /// Whether this peer, at its last heartbeat, had come as far as this replica had at the one before.
     pub fn keeps_up(&self, peer: ReplicaId) -> bool {
         self.of(peer).is_some_and(|heard| heard.keeps_up)
+    }
+
+    /// Whether this peer has been silent for long.
+    pub fn is_away(&self, now: Time, peer: ReplicaId, config: &Config) -> bool {
+        let heard_at = self.of(peer).map_or(Time(0), |heard| heard.at);
+        now.since(heard_at) >= AWAY_HEARTBEATS * config.timers.heartbeat_ns
     }
 
     /// What this peer has last reported.

@@ -12,6 +12,7 @@
 //!
 //! An election timeout is the configured one, or more for a peer whose path is long ([`RoundTrips::timeout_ns`]).
 
+mod departures;
 mod disks;
 mod sources;
 mod veto;
@@ -31,10 +32,6 @@ const PATIENCE_DOUBLINGS_MAX: u32 = 3;
 /// A follower that misses its leader sends heartbeats this many times as often, because the port of a process that has
 /// ended refuses them.
 const QUESTIONS_PER_HEARTBEAT: u64 = 4;
-
-/// When a leader has stepped down or its process has ended, everyone notices at about the same time, and candidacies may be this many times
-/// closer together than after a timeout.
-const GONE_JITTER_SHARE: u64 = 16;
 
 #[derive(Clone, Debug)]
 pub struct Election {
@@ -170,48 +167,6 @@ impl Election {
             let known = &mut heard.heartbeat;
             known.commit_index = known.commit_index.max(commit_index);
             known.trim_floor = known.trim_floor.max(trim_floor);
-        }
-    }
-
-    /// The process of `peer` is said to have ended. If it leads at the ballot `promised`, this replica becomes a
-    /// candidate soon, unless it hears the leader again. Returns whether the peer has been heard since the last such
-    /// report.
-    pub fn on_gone(
-        &mut self,
-        now: Time,
-        peer: ReplicaId,
-        promised: Ballot,
-        config: &Config,
-    ) -> bool {
-        let is_news = !self.gone.contains(peer);
-        self.gone.insert(peer);
-        if let Some((ballot, at)) = self.leader
-            && is_news
-            && ballot.replica == peer
-            && ballot >= promised
-        {
-            let range = config.timers.election_jitter_ns / GONE_JITTER_SHARE;
-            let missed_at = at.plus(self.round_trips.silence_ns(peer, config)).max(now);
-            let campaign_at = missed_at.plus(self.random.below(range));
-            self.campaign_at = self.campaign_at.min(campaign_at);
-        }
-        is_news
-    }
-
-    /// The replica to which `ballot` belongs says that it does not lead. It never leads at that ballot again.
-    pub fn on_resigned(&mut self, now: Time, ballot: Ballot, promised: Ballot, config: &Config) {
-        if self.leader.take_if(|(led, _)| *led == ballot).is_none() {
-            return;
-        }
-        self.resigned = ballot;
-        // A successor rejects the leader before its own promise is durable, and so before it asks anybody.
-        let has_successor = promised > ballot
-            || self.present(now, config).any(|(_, heartbeat)| {
-                heartbeat.role == HeartbeatRole::Candidate && heartbeat.ballot > ballot
-            });
-        if !has_successor {
-            let range = config.timers.election_jitter_ns / GONE_JITTER_SHARE;
-            self.campaign_at = now.plus(self.random.below(range));
         }
     }
 
@@ -379,8 +334,8 @@ impl Election {
         })
     }
 
-    /// Whether to become a candidate now. If it is time but there is a reason not to, the next check is one heartbeat
-    /// later.
+    /// Whether to become a candidate now. If it is time but there is a reason not to, the next check is at most one
+    /// heartbeat later.
     pub fn should_campaign(&mut self, now: Time, config: &Config, candidacy: Candidacy) -> bool {
         if now < self.campaign_at.max(self.look_again_at) || self.live_leader(now, config).is_some()
         {
@@ -390,7 +345,7 @@ impl Election {
             || !self.quorum_connected(now, config)
             || self.vetoed(now, config, candidacy.promised)
         {
-            self.look_again_at = now.plus(config.timers.heartbeat_ns);
+            self.look_again_at = self.next_look(now, config);
             return false;
         }
         if self.attempts == 0 && self.far_behind(now, config, candidacy) {

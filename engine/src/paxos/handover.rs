@@ -91,7 +91,7 @@ pub fn suits(
     (ballot, expected): (Ballot, Slot),
 ) -> Result<(), TransferRefusal> {
     let mut present = election.present(now, config);
-    let heard = present.find(|(replica, _)| *replica == peer);
+    let heard = present.find(|(replica, _)| *replica == peer && !election.is_gone(peer));
     let Some((_, heartbeat)) = heard else {
         return Err(TransferRefusal::Unreachable);
     };

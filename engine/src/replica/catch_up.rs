@@ -131,7 +131,7 @@ impl Replica {
             .best_source(now, config, held, goal, None)
             .is_some()
         {
-            let heard = election.heard_from(now, config);
+            let heard = election.worth_waiting_for(now, config, goal);
             self.fetches.expire_unheard(now, heard);
         }
         // Limits the number of requests at a time, however short the timers are.

@@ -262,6 +262,9 @@ impl Replica {
         let (role, led_at) = (heartbeat.role, self.election.led_at(from));
         self.counters.heartbeats_late += u64::from(self.election.is_late(now, from, &self.config));
         self.election.on_heartbeat(now, from, heartbeat);
+        if role == HeartbeatRole::Leaderless {
+            self.repeat_ignored_prepare(now, from, ballot, out);
+        }
         if role != HeartbeatRole::Leader {
             return self.note_role(now, from, (role, ballot), commit_index);
         }
@@ -293,14 +296,13 @@ impl Replica {
                 self.election.defer_campaign(now, &self.config);
                 self.record_leader(ballot, Some(from));
             }
-            HeartbeatRole::Leaderless if ballot.replica == from => {
+            HeartbeatRole::Leaderless => {
                 let promised = self.acceptor.promised();
-                (self.election).on_resigned(now, ballot, promised, &self.config);
+                (self.election).on_leaderless(now, (from, ballot), promised, &self.config);
             }
             HeartbeatRole::Leader
             | HeartbeatRole::Candidate
             | HeartbeatRole::Elected
-            | HeartbeatRole::Leaderless
             | HeartbeatRole::Readmitting { .. }
             | HeartbeatRole::Newcomer => {}
         }
@@ -390,26 +392,6 @@ impl Replica {
                 values,
             }),
         );
-    }
-
-    /// Frees the chosen values that no peer is likely to fetch, and those for which there is no room.
-    pub(super) fn evict(&mut self, now: Time) {
-        let nonvoters = self.nonvoters.heard(now, &self.config);
-        let peers = self.voting_peers().iter().chain(nonvoters.iter()).collect();
-        let commit_index = self.slots.commit_index();
-        let known = &self.peer_commit_indexes;
-        let (slots_max, bytes_max) = match &self.role {
-            Role::Leader(leader) => (
-                known.slots_to_keep(peers, commit_index, |peer| leader.acknowledged_by(peer)),
-                self.config.limits.cache_bytes_max,
-            ),
-            Role::Follower | Role::Candidate(_) => (
-                known.slots_to_keep(peers, commit_index, |_| Slot::ZERO),
-                known.follower_bytes_max(now, peers, &self.config),
-            ),
-        };
-        self.slots
-            .evict(bytes_max, slots_max, self.persist.durable());
     }
 
     pub(super) fn heartbeat_role(&self, now: Time) -> HeartbeatRole {

@@ -46,7 +46,13 @@ impl Replica {
                         && self.preference.delay_ns() == 0
                         && self.disk_works(now, leader, *peer);
                     let held = leader.acknowledged_by(*peer).min(commit_index);
-                    (is_preferred, held, Reverse(leader.latency_ns(*peer)))
+                    let is_on_time = self.election.missed_at(*peer, &self.config) > Some(now);
+                    (
+                        is_on_time,
+                        is_preferred,
+                        held,
+                        Reverse(leader.latency_ns(*peer)),
+                    )
                 });
                 best.ok_or(TransferRefusal::Nobody)
             }

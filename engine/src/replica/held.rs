@@ -1,6 +1,6 @@
 //! What every voter holds, on the side that asks and on that of the acceptors ([`crate::paxos::held`]).
 
-use crate::ids::{Ballot, ReplicaId, Slot};
+use crate::ids::{Ballot, ReplicaId, Slot, Time};
 use crate::message::{Held, Message, Value};
 use crate::output::Output;
 use crate::quorum::highest;
@@ -8,8 +8,12 @@ use crate::quorum::highest;
 use super::{Replica, Role};
 
 impl Replica {
-    pub(super) fn on_want_held(&mut self) {
-        if let Role::Leader(leader) = &mut self.role {
+    /// While a voter is away, the questions would only cost packets and keep batches short.
+    pub(super) fn on_want_held(&mut self, now: Time) {
+        let heard = self.election.heard_from(now, &self.config);
+        if let Role::Leader(leader) = &mut self.role
+            && self.config.voters.iter().all(|voter| heard.contains(voter))
+        {
             leader.held.want();
         }
     }

@@ -370,7 +370,11 @@ impl Replica {
             Role::Leader(leader) => leader.ballot,
         };
         if reject.promised > own {
+            let is_by_successor = self.hands_over_to() == Some(reject.promised.replica);
             self.step_down(now, LeaderEnd::Outvoted);
+            if is_by_successor {
+                self.election.defer_campaign(now, &self.config);
+            }
         }
     }
 
@@ -380,6 +384,15 @@ impl Replica {
         };
         let promised = candidate.promised(self.slots.members());
         let fetching = promised.len() >= usize::from(self.config.quorums.prepare);
+        if fetching
+            && self
+                .election
+                .has_lost_source(now, &self.config, self.slots.commit_index())
+        {
+            // Another round gets promises from the living only, and these list what it lacks.
+            self.step_down(now, LeaderEnd::Outvoted);
+            return self.election.hasten_campaign(now, &self.config);
+        }
         let timers = &self.config.timers;
         let hopeless = if fetching {
             // The first answer has to wait until its link has grown.
@@ -473,17 +486,5 @@ impl Replica {
         let progress_ns = self.election.round_trips.progress_ns(&self.config);
         self.tenure.gave_way(now, progress_ns);
         self.election.retire(now, &self.config);
-    }
-
-    /// Announces any change of leadership since the last turn.
-    pub(super) fn announce_leader(&mut self, out: &mut Output) {
-        let serves = self.serves() || self.awaits_leases();
-        if self.leadership.leader == Some(self.config.replica) && !serves {
-            self.leadership.leader = None;
-        }
-        if self.announced != self.leadership {
-            self.announced = self.leadership;
-            out.leadership = Some(self.leadership);
-        }
     }
 }

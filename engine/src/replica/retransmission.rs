@@ -1,7 +1,7 @@
 //! Sending again on evidence of a loss. A connection loses nothing that it has taken, so there are three ways to lose a message: the
 //! link is down, its queue is full, or the acceptor drops it. Timers cover the cases in which the evidence is lost as well.
 
-use crate::ids::{ReplicaId, ReplicaSet, Time};
+use crate::ids::{Ballot, ReplicaId, ReplicaSet, Time};
 use crate::message::{Message, Missing};
 use crate::output::Output;
 
@@ -23,12 +23,7 @@ impl Replica {
                     leader.yields_at = leader.yields_at.max(ready_at);
                 }
             }
-            Role::Candidate(candidate) => {
-                // Nobody may hear of a ballot before its own promise is durable.
-                if candidate.announced && self.config.voters.contains(peer) {
-                    self.send_prepare(ReplicaSet::one(peer), out);
-                }
-            }
+            Role::Candidate(_) => self.repeat_prepare(peer, out),
             Role::Follower => {
                 let acknowledgement = self.acceptor.acknowledgement(&self.slots);
                 if let Some((to, message)) = acknowledgement.filter(|(to, _)| *to == peer) {
@@ -43,6 +38,34 @@ impl Replica {
         {
             download.rewind();
             self.continue_download(now, out);
+        }
+    }
+
+    /// A peer without a leader says what it has `promised`. If the Prepare has had time to arrive, the peer has ignored it for the
+    /// sake of a leader, such as a rival whom this candidate has deposed since.
+    pub(super) fn repeat_ignored_prepare(
+        &self,
+        now: Time,
+        peer: ReplicaId,
+        promised: Ballot,
+        out: &mut Output,
+    ) {
+        if let Role::Candidate(candidate) = &self.role
+            && promised < candidate.ballot
+            && now.since(candidate.since) > self.election.round_trips.ns(peer)
+        {
+            self.repeat_prepare(peer, out);
+        }
+    }
+
+    /// If this replica is a candidate, it asks a peer once more that has not promised.
+    fn repeat_prepare(&self, peer: ReplicaId, out: &mut Output) {
+        let Role::Candidate(candidate) = &self.role else {
+            return;
+        };
+        // Nobody may hear of a ballot before its own promise is durable.
+        if candidate.announced && self.config.voters.contains(peer) {
+            self.send_prepare(ReplicaSet::one(peer), out);
         }
     }
 

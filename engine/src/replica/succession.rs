@@ -2,7 +2,7 @@
 
 use crate::ids::{Ballot, ReplicaId};
 use crate::message::Prepare;
-use crate::output::{LeaderEnd, Leadership};
+use crate::output::{LeaderEnd, Leadership, Output};
 
 use super::Replica;
 
@@ -54,6 +54,18 @@ impl Replica {
             self.note_silence();
             self.succession.former = self.succession.current.take();
             self.leadership = leadership;
+        }
+    }
+
+    /// Announces any change of leadership since the last turn.
+    pub(super) fn announce_leader(&mut self, out: &mut Output) {
+        let serves = self.serves() || self.awaits_leases();
+        if self.leadership.leader == Some(self.config.replica) && !serves {
+            self.leadership.leader = None;
+        }
+        if self.announced != self.leadership {
+            self.announced = self.leadership;
+            out.leadership = Some(self.leadership);
         }
     }
 

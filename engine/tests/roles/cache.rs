@@ -1,6 +1,7 @@
 //! Which chosen values a replica keeps in memory.
 
-use synod_engine::message::HeartbeatRole;
+use synod_engine::ids::Slot;
+use synod_engine::message::{Chosen, HeartbeatRole, Message};
 
 use super::ballot;
 use super::following::with_chosen;
@@ -52,4 +53,31 @@ fn a_leader_frees_a_value_when_every_peer_has_acknowledged_it() {
     };
     assert!(is_in_memory_after(2));
     assert!(!is_in_memory_after(3));
+}
+
+#[test]
+fn nothing_is_kept_for_a_peer_that_is_away_and_lacks_more_than_memory_has() {
+    let is_last_kept = |ms, slots: u64| {
+        let (mut one, leader) = (with_chosen(2, 1 << 20), ballot(1, 2));
+        one.receive(3, heartbeat(leader, HeartbeatRole::Follower, 2));
+        for slot in 3..=slots {
+            one.at(ms)
+                .receive(2, accept(leader, slot, slot - 1, vec![0; 200 << 10].into()));
+            one.receive(2, leading(leader, slot));
+        }
+        !one.receive(3, fetch(slots, slots)).is_empty()
+    };
+    assert!(is_last_kept(2_000, 12) && is_last_kept(4_000, 5));
+    assert!(!is_last_kept(4_000, 12));
+}
+
+/// The others have fetched only what its Prepare has mentioned.
+#[test]
+fn a_candidate_keeps_what_it_learns() {
+    let mut one = One::new(config(5));
+    one.hear_all();
+    one.stand();
+    let (from, values) = (Slot(1), vec![vec![0; 600 << 10].into()]);
+    one.receive(2, Message::Chosen(Chosen { from, values }));
+    assert!(one.replica.value(from).is_some());
 }

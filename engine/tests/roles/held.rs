@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use synod_engine::ids::{Ballot, CommandNumber, ReplicaId, SessionId, Slot, Time};
 use synod_engine::machine::kv::KvCommand;
-use synod_engine::message::{Held, Message};
+use synod_engine::message::{HeartbeatRole, Held, Message};
 use synod_engine::metrics;
 use synod_engine::output::Output;
 use synod_engine::replica::Input;
@@ -13,7 +13,7 @@ use synod_engine::wire::client::{ClientMessage, Queries, ReadMode, Request, Serv
 use super::ballot;
 use super::follower_reads::{confirmed, question, read_index};
 use super::lone::Lone;
-use super::one::{MS, One, accept, accepted, config, promise, request, to, value};
+use super::one::{MS, One, accept, accepted, config, heartbeat, promise, request, to, value};
 
 pub fn held(ballot: Ballot, through: u64) -> Message {
     Message::Held(Held {
@@ -226,4 +226,18 @@ fn nothing_is_told_of_a_session_that_ends_before_its_command() {
     let told = lone.turn(Vec::new());
     assert_eq!(told[0], ServerMessage::Closed { session });
     assert_eq!(lone.count(metrics::HELD_NOTICES), 0);
+}
+
+/// No answer could come early, and the questions would keep batches short.
+#[test]
+fn nobody_is_asked_while_a_voter_is_away() {
+    let (mut one, own) = One::established(config(3));
+    let asks = [2, 3].map(|peer| {
+        one.at(400)
+            .receive(peer, heartbeat(own, HeartbeatRole::Follower, 1));
+        one.input(Input::Entry(request(10).into()));
+        one.step(Input::WantHeld)
+            .contains(&to(&[2, 3], Message::AskHeld(own)))
+    });
+    assert_eq!(asks, [false, true]);
 }

@@ -23,6 +23,7 @@ mod flow;
 mod follower_reads;
 mod following;
 mod former_lives;
+mod gaps;
 mod gathering;
 mod held;
 mod leader;

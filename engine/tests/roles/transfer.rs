@@ -34,7 +34,7 @@ fn following(ballot: Ballot, commit_index: u64) -> Message {
 }
 
 /// An established leader that all others follow.
-fn followed(config: Config) -> (One, Ballot) {
+pub fn followed(config: Config) -> (One, Ballot) {
     let replicas = config.replicas;
     let (mut one, own) = One::established(config);
     for peer in 2..=replicas {

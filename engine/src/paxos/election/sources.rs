@@ -2,7 +2,7 @@
 
 use super::{Candidacy, Election, is_far_behind};
 use crate::config::Config;
-use crate::ids::{ReplicaId, Slot, Time};
+use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::HeartbeatRole;
 use crate::paxos::round_trips::NEAR_NS;
 
@@ -55,6 +55,15 @@ impl Election {
                 )
             })
             .map(|(replica, _)| replica)
+    }
+
+    /// The replicas that may still answer a fetch. One that is gone and overdue counts only while no other has all slots up to `through`.
+    pub fn worth_waiting_for(&self, now: Time, config: &Config, through: Slot) -> ReplicaSet {
+        let present = || self.present(now, config);
+        match present().any(|(_, last)| last.commit_index >= through) {
+            true => present().map(|(peer, _)| peer).collect(),
+            false => self.heard_from(now, config),
+        }
     }
 
     /// Whether `peer` reports that it hears this replica, so that it can answer.

@@ -24,8 +24,8 @@ pub const BUGS: &[Bug] = &[
             "a_follower_stands_soon_after_its_leader_has_stepped_down_unless_there_is_a_successor",
         ),
         &[edit(
-            "engine/src/paxos/election.rs",
-            "«!has_successor»",
+            "engine/src/paxos/election/departures.rs",
+            "«awaited.iter().all(|peer| self.gone.contains(peer))»",
             "true",
         )],
     ),

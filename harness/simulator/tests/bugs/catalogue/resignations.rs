@@ -21,9 +21,9 @@ pub const BUGS: &[Bug] = &[
         "each heartbeat of a former leader restarts the wait for its successor, so nobody else stands",
         LIVENESS,
         &[edit(
-            "engine/src/paxos/election.rs",
-            "*led == ballot).is_none() { «return;»",
-            "return self.defer_campaign(now, config);",
+            "engine/src/paxos/election/departures.rs",
+            "take_if(has_ended) else { «»return;",
+            "if ballot.replica == peer { self.defer_campaign(now, config); }",
         )],
     ),
     Bug::blind(

@@ -1,0 +1,120 @@
+//! Nobody waits out a timeout for a leader, a candidate or a veto that is known to be gone.
+
+use super::Election;
+use crate::config::Config;
+use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
+use crate::message::HeartbeatRole;
+
+/// When a leader has stepped down or its process has ended, everyone notices at about the same time, and candidacies may be this many times
+/// closer together than after a timeout.
+const GONE_JITTER_SHARE: u64 = 16;
+
+impl Election {
+    /// The process of `peer` is said to have ended. If it leads or stands at the ballot `promised` or above, this replica becomes a
+    /// candidate soon, unless it hears that peer again. Returns whether the peer has been heard since the last such report.
+    pub fn on_gone(
+        &mut self,
+        now: Time,
+        peer: ReplicaId,
+        promised: Ballot,
+        config: &Config,
+    ) -> bool {
+        if self.gone.contains(peer) {
+            return false;
+        }
+        self.gone.insert(peer);
+        // Its veto now ends sooner.
+        self.look_again_at = now;
+        if let Some((ballot, at)) = self.leader
+            && ballot.replica == peer
+            && ballot >= promised
+        {
+            let missed_at = at.plus(self.round_trips.silence_ns(peer, config));
+            self.hasten_campaign(missed_at.max(now), config);
+        } else {
+            let candidates = self.candidates(now, promised, config);
+            if candidates.contains(peer) {
+                self.hasten_if_gone(now, candidates, config);
+            }
+        }
+        true
+    }
+
+    /// `peer` says that it does not lead, and has promised `ballot`. It never leads at that ballot or a lower one again.
+    pub fn on_leaderless(
+        &mut self,
+        now: Time,
+        (peer, ballot): (ReplicaId, Ballot),
+        promised: Ballot,
+        config: &Config,
+    ) {
+        let has_ended = |(led, _): &mut (Ballot, Time)| led.replica == peer && *led <= ballot;
+        let Some((led, _)) = self.leader.take_if(has_ended) else {
+            return;
+        };
+        self.resigned = led;
+        // A successor rejects the leader before its own promise is durable, and so before it asks anybody.
+        let mut successors = self.candidates(now, led, config);
+        let highest = promised.max(ballot);
+        if highest > led {
+            successors.insert(highest.replica);
+        }
+        self.hasten_if_gone(now, successors, config);
+    }
+
+    /// When a reason not to stand may have passed: after a heartbeat's time, or when a peer that is gone no longer counts.
+    pub(super) fn next_look(&mut self, now: Time, config: &Config) -> Time {
+        let usual = now.plus(config.timers.heartbeat_ns);
+        let ends = self
+            .gone
+            .iter()
+            .filter_map(|peer| self.missed_at(peer, config));
+        let first = ends.filter(|at| *at > now).min();
+        first.map_or(usual, |at| usual.min(self.soon_after(at, config)))
+    }
+
+    /// The peers that stand at `lowest` or above.
+    fn candidates(&self, now: Time, lowest: Ballot, config: &Config) -> ReplicaSet {
+        let standing = self.fresh(now, config).filter(|(_, last)| {
+            matches!(last.role, HeartbeatRole::Candidate | HeartbeatRole::Elected)
+                && last.ballot >= lowest
+        });
+        standing.map(|(peer, _)| peer).collect()
+    }
+
+    /// One of these that is alive after all has time for its next heartbeat, which puts the candidacy off as usual.
+    fn hasten_if_gone(&mut self, now: Time, awaited: ReplicaSet, config: &Config) {
+        if awaited.iter().all(|peer| self.gone.contains(peer)) {
+            let ends = awaited
+                .iter()
+                .filter_map(|peer| self.missed_at(peer, config));
+            self.hasten_campaign(ends.fold(now, Time::max), config);
+        }
+    }
+
+    /// Whether only peers that are gone and overdue have chosen slots above `commit_index`.
+    pub fn has_lost_source(&self, now: Time, config: &Config, commit_index: Slot) -> bool {
+        self.highest_commit_index(now, config) > commit_index
+            && self
+                .present(now, config)
+                .all(|(_, last)| last.commit_index <= commit_index)
+    }
+
+    /// This replica becomes a candidate soon after `from`, unless there is a reason not to.
+    pub fn hasten_campaign(&mut self, from: Time, config: &Config) {
+        self.campaign_at = self.campaign_at.min(self.soon_after(from, config));
+    }
+
+    /// When the next heartbeat of this peer is overdue.
+    pub fn missed_at(&self, peer: ReplicaId, config: &Config) -> Option<Time> {
+        let last = self.heard[usize::from(peer.0)].as_ref()?;
+        Some(last.at.plus(self.round_trips.silence_ns(peer, config)))
+    }
+
+    fn soon_after(&mut self, time: Time, config: &Config) -> Time {
+        time.plus(
+            self.random
+                .below(config.timers.election_jitter_ns / GONE_JITTER_SHARE),
+        )
+    }
+}

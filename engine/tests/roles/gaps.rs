@@ -1,0 +1,86 @@
+//! How long nobody leads after processes have ended, in simulated time and with the default timers.
+//!
+//! A race that costs a timeout once in a hundred elections breaks no invariant, and twenty real kills rarely show it.
+
+mod cluster;
+
+use synod_engine::config::Timers;
+use synod_engine::ids::ReplicaId;
+use synod_engine::random::SplitMix64;
+
+use crate::one::MS;
+use cluster::Cluster;
+
+/// Kills the leader of a loaded cluster, and then does `more`. No gap may be long enough for a timeout to have ended it, beyond
+/// the one that a silent end needs.
+fn check(sizes: &[u8], value_bytes: usize, more: impl Fn(&mut Cluster, &mut SplitMix64)) {
+    let seeds = std::env::var("SYNOD_SEEDS").map_or(150, |seeds| seeds.parse().expect("a number"));
+    let mut failures = Vec::new();
+    for &replicas in sizes {
+        let gap = |seed| {
+            let (mut cluster, mut random) = (Cluster::new(replicas, seed), SplitMix64::new(!seed));
+            cluster.run_until_led();
+            cluster.run_for(70 * MS + random.below(30 * MS));
+            cluster.value_bytes = value_bytes;
+            cluster.run_for(10 * MS);
+            let killed_at = cluster.now;
+            cluster.kill(cluster.leader().expect("it still leads"));
+            more(&mut cluster, &mut random);
+            let needed_ns = u64::from(!cluster.has_hints) * Timers::default().election_timeout_ns;
+            (
+                cluster.run_until_led().since(killed_at.plus(needed_ns)) / MS,
+                seed,
+            )
+        };
+        let mut gaps: Vec<(u64, u64)> = (0..seeds).map(gap).collect();
+        gaps.sort_unstable();
+        let [p50, p99, longest] = [50, 99, 100].map(|p| gaps[(gaps.len() - 1) * p / 100].0);
+        gaps.retain(|(ms, _)| ms * MS >= Timers::default().retransmit_ns);
+        let slow = gaps.len();
+        println!(
+            "{replicas} replicas: p50 {p50}, p99 {p99}, longest {longest} ms; {slow} of {seeds} too long"
+        );
+        failures.extend(
+            gaps.pop()
+                .map(|(ms, seed)| format!("{replicas} replicas, seed {seed}: {ms} ms")),
+        );
+    }
+    assert!(failures.is_empty(), "{failures:?}");
+}
+
+#[test]
+fn the_leader_dies() {
+    check(&[3, 4, 5, 9], 100, |_, _| {});
+}
+
+#[test]
+fn the_leader_falls_silent() {
+    check(&[3, 5], 100, |cluster, _| cluster.has_hints = false);
+}
+
+#[test]
+fn the_leader_dies_while_values_are_long() {
+    check(&[3, 5], 300 << 10, |_, _| {});
+}
+
+#[test]
+fn a_follower_dies_soon_after_the_leader() {
+    check(&[5, 9], 100, |cluster, random| {
+        cluster.run_for(random.below(30 * MS));
+        let follower = cluster.find(|_| true);
+        cluster.kill(follower.expect("some are left"));
+    });
+}
+
+#[test]
+fn the_first_candidate_dies_too() {
+    check(&[5, 9], 100, |cluster, random| {
+        let candidate = |cluster: &Cluster| -> Option<ReplicaId> {
+            cluster.find(|replica| replica.promised().replica == replica.config().replica)
+        };
+        cluster.run_until(|cluster| candidate(cluster).is_some());
+        let first = candidate(cluster).expect("it stands");
+        cluster.run_for(random.below(6 * MS));
+        cluster.kill(first);
+    });
+}
