@@ -6,6 +6,7 @@
 mod evictions;
 mod held;
 mod pace;
+mod redirection;
 mod requests;
 mod returns;
 mod room;
@@ -22,6 +23,7 @@ use crate::wire::client::{Reason, Refused, Request, ServerMessage};
 
 use evictions::Evictions;
 use pace::Share;
+use redirection::Redirection;
 use requests::{over_limit, repeat, skip};
 use room::Room;
 
@@ -46,6 +48,7 @@ pub struct Admission {
     /// For each session, the next command number to admit and the session's share of the intake.
     next: IdMap<SessionId, SessionProgress>,
     room: Room,
+    redirection: Redirection,
     /// Cost of the frames resent in this turn.
     repeated_bytes: usize,
     /// The connection attached to each session. Only this connection may send in the session, and it gets the replies.
@@ -353,6 +356,7 @@ impl Admission {
             Entry::Readmit(_) | Entry::Change(_) | Entry::Lease { .. } => return None,
         };
         match outcome {
+            ApplyOutcome::Executed(_) if self.redirection == Redirection::Complete => None,
             ApplyOutcome::Executed(frame) => self.route(session).map(|client| (client, frame)),
             ApplyOutcome::Closed => {
                 let client = self.detach(session)?;

@@ -195,6 +195,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         ended(Stage::Replicate);
         self.persist();
         ended(Stage::Persist);
+        self.note_leader(now);
         self.apply();
         self.compare(now)?;
         ended(Stage::Apply);

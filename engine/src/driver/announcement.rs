@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 
 use super::Driver;
-use crate::ids::{ReplicaId, ReplicaSet, Slot};
+use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
 use crate::output::Leadership;
 use crate::seams::{Network, SnapshotStore, StateMachine, Wal};
 use crate::wire::client::ServerMessage;
@@ -41,6 +41,16 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         if self.out.leadership.is_some() || members != self.announced.members || has_addresses {
             self.announce_news(members);
         }
+    }
+
+    /// Whoever leads replies, even before it may say so.
+    pub(super) fn note_leader(&mut self, now: Time) {
+        let (own, known) = (
+            self.replica.config().replica,
+            self.replica.leadership().leader,
+        );
+        let leader = self.replica.leads().then_some(own).or(known);
+        self.admission.note_leader(now, leader, own);
     }
 
     fn knows_more_addresses(&self) -> bool {

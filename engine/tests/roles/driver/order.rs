@@ -4,7 +4,7 @@ use synod_engine::sessions::Sessions;
 use synod_engine::state::State;
 
 use super::*;
-use crate::one::{One, accept, accepted, leading, promise};
+use crate::one::{One, accept, accepted, leading, promise, request};
 
 /// A thrifty leader of three. Its disk has finished slot 2 while it slept, and then both followers have answered, replica 2 first.
 fn thrifty() -> (Fixture, Ballot) {
@@ -98,4 +98,28 @@ fn a_long_value_is_checked_on_arrival_and_a_malformed_one_still_does_nothing() {
     fixture.turn(2, vec![arrival(3, &leading(leader, 4))]);
     assert_eq!(fixture.driver.state().applied(), Slot(4));
     assert_eq!(counts(&fixture), [0, 1]);
+}
+
+/// A client keeps that connection as its spare, and would get every reply twice.
+#[test]
+fn a_former_leader_replies_only_until_its_clients_have_had_time_to_move() {
+    let (mut fixture, _) = thrifty();
+    let ServerMessage::Opened { session, .. } = fixture.world.0.borrow().replies[0] else {
+        panic!("no session was opened");
+    };
+    let successor = crate::ballot(9, 2);
+    let replies = [(1, 10), (2, 200), (3, 400)].map(|(number, ms)| {
+        let (mut request, mut value) = (request(4), BytesMut::new());
+        (request.session, request.first.0, request.count) = (session, number, 1);
+        request.put(&mut value);
+        let slot = 2 + number;
+        let messages = [
+            accept(successor, slot, slot - 1, value.freeze()),
+            leading(successor, slot),
+        ];
+        recipients(&mut fixture, ms, messages.map(|it| arrival(2, &it)).into());
+        assert_eq!(fixture.driver.state().applied(), Slot(slot));
+        fixture.world.0.borrow().replies.len()
+    });
+    assert_eq!(replies, [1, 1, 0]);
 }

@@ -429,6 +429,8 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
         for (_, record) in self.out.records.drain(..) {
             self.state.check_early(&record);
         }
+        let leader = self.protocol.leadership().leader;
+        self.admission.note_leader(now, leader, self.id);
         self.apply();
         self.answer_queries(now);
         self.follow_leadership();
