@@ -57,7 +57,7 @@ pub struct Session {
     cursor: CommandNumber,
     /// Commands from this number on have never been sent.
     sent_below: CommandNumber,
-    /// Where the last resend started, if nothing has been acknowledged since.
+    /// Where the last resend started, until that command is acknowledged.
     resent_from: Option<CommandNumber>,
     paused_until: Option<Time>,
     allowance: Allowance,

@@ -448,3 +448,33 @@ fn a_replica_that_was_slow_and_has_fallen_silent_is_left_although_queries_expire
     });
     assert_eq!(wishes, [true, true, false, true]);
 }
+
+/// Long requests wait in the connection, so those behind a refused one are still refused long after the pause.
+#[test]
+fn one_resend_makes_up_for_a_gap_however_many_earlier_commands_are_answered_meanwhile() {
+    let (mut client, session) = (opened(config(ReadMode::Quorum)), SessionId(9));
+    for _ in 0..5 {
+        client.submit(Time(0), ONE, 1).unwrap();
+        sent(&mut client, Time(0));
+    }
+    let mut sends_after = |message| {
+        client.on_message(Time(0), ReplicaId(1), message);
+        !sent(&mut client, Time(0)).is_empty()
+    };
+    let (expected, reason) = (CommandNumber(3), Reason::Gap);
+    let gap = ServerMessage::Refused(Refused {
+        session,
+        expected,
+        reason,
+    });
+    assert!(sends_after(gap.clone()));
+    for first in [1, 2].map(CommandNumber) {
+        let end = first.plus(1);
+        assert!(!sends_after(ServerMessage::Gone {
+            session,
+            first,
+            end
+        }));
+        assert!(!sends_after(gap.clone()));
+    }
+}

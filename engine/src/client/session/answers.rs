@@ -16,6 +16,7 @@ impl Session {
         // A repeated Open may be answered twice. The second session is left to be evicted.
         if opening && token == self.config.token {
             self.phase = Phase::Open(session);
+            self.resent_from = None;
             // The replica that opened the session already knows its client.
             self.attach_due = self.routing.target() != Some(from);
             self.progress(now);
@@ -81,6 +82,8 @@ impl Session {
         self.runs.note_answer(now);
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
+        // Until then, refusals may come that the resend has made up for.
+        self.resent_from.take_if(|from| *from < end);
         self.allowance.on_answered(count);
         if self.probing || now.since(self.waiting_since) >= self.config.retry_after_ns {
             self.slow_until = now.plus(self.config.retry_after_ns);
@@ -89,7 +92,6 @@ impl Session {
     }
 
     fn progress(&mut self, now: Time) {
-        self.resent_from = None;
         self.wait_from(now);
         self.retry_factor = 1;
         self.probing = false;
