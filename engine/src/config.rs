@@ -296,7 +296,7 @@ pub const UNSYNCED_RECORD_BYTES: usize = 256;
 /// Parts of a snapshot that a replica requests ahead from a near source.
 pub const SNAPSHOT_PARTS_AHEAD: u64 = 4;
 /// The most that it requests from a far one.
-pub(crate) const SNAPSHOT_PARTS_AHEAD_MAX: u64 = 16;
+pub(crate) const SNAPSHOT_PARTS_AHEAD_MAX: u64 = 48;
 /// A record must fit into one group of the WAL. This leaves room for a command of 1 MiB and what its request adds.
 pub const BATCH_BYTES_CEILING: usize = (1 << 20) + (1 << 10);
 /// A Promise carries up to two windows and must fit into one frame of 16 MiB.

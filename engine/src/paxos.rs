@@ -25,6 +25,7 @@ pub mod persist;
 pub mod preference;
 pub mod question_pace;
 pub mod read_index;
+mod recent_answers;
 pub mod references;
 pub mod repair;
 pub mod retention;

@@ -3,15 +3,21 @@
 
 use crate::config::{Config, Limits, SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_MAX};
 use crate::ids::{ReplicaId, Slot, Time};
-use crate::message::{FetchSnapshot, SNAPSHOT_PART_BYTES_MAX, SnapshotInfo, SnapshotPart};
+use crate::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
+use crate::paxos::recent_answers::RecentAnswers;
 use crate::paxos::transfer_time::TransferTime;
 use crate::wire::slow_transfer_ns;
+
+/// So much fits into the queue of a link, beside a few answers to fetches.
+const AHEAD_BYTES_MAX: u64 = 12 << 20;
 
 #[derive(Clone, Debug)]
 pub struct Download {
     source: ReplicaId,
     part_bytes: u32,
     pub parts_ahead: u64,
+    pub round_trip_ns: u64,
+    answers: RecentAnswers<{ SNAPSHOT_PARTS_AHEAD_MAX as usize }>,
     /// How long a part may take because of the distance to the source.
     pub cold_ns: u64,
     /// The snapshot, which is unknown until the first part arrives.
@@ -49,6 +55,8 @@ impl Download {
             source,
             part_bytes,
             parts_ahead: SNAPSHOT_PARTS_AHEAD,
+            round_trip_ns: 0,
+            answers: RecentAnswers::NONE,
             cold_ns: 0,
             snapshot: None,
             received: 0,
@@ -142,6 +150,7 @@ impl Download {
         self.has_other = false;
         self.received = end;
         self.asked = self.asked.max(end);
+        self.answers.note(now, self.round_trip_ns);
         self.note_progress(now, part);
         PartVerdict::Next
     }
@@ -197,10 +206,9 @@ impl Download {
         let (snapshot, limit, end) = match self.snapshot {
             None => (None, 1, 1),
             Some(snapshot) => {
-                // A far source may have a narrow path too, so no more is requested than has arrived already.
                 let part_bytes = u64::from(self.part_bytes);
                 let parts =
-                    (self.received / part_bytes).clamp(SNAPSHOT_PARTS_AHEAD, self.parts_ahead);
+                    (self.answers.window(now) as u64).clamp(SNAPSHOT_PARTS_AHEAD, self.parts_ahead);
                 let limit = self.received + parts * part_bytes;
                 (Some(snapshot), limit, snapshot.bytes)
             }
@@ -236,7 +244,7 @@ impl Download {
 /// How many parts to request ahead: what the source may send within a round trip, as far as one lane carries that.
 pub fn parts_ahead(limits: &Limits, round_trip_ns: u64) -> u64 {
     let bytes = limits.snapshot_bytes_per_s.saturating_mul(round_trip_ns) / 1_000_000_000;
-    let bytes = bytes.min(SNAPSHOT_PARTS_AHEAD * SNAPSHOT_PART_BYTES_MAX as u64);
+    let bytes = bytes.min(AHEAD_BYTES_MAX);
     let parts = bytes.div_ceil(limits.snapshot_part_bytes.into());
     parts.clamp(SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_MAX)
 }

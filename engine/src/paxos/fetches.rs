@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use crate::config::{Config, READS_WAITING_MAX};
 use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::Value;
+use crate::paxos::recent_answers::RecentAnswers;
 use crate::paxos::transfer_time::TransferTime;
 use crate::wire::slow_transfer_ns;
 
@@ -14,8 +15,6 @@ const SLOTS_FIRST: u64 = 256;
 pub(crate) const FETCH_SLOTS_MAX: u64 = 4_096;
 /// Silence alone gives an answer at most so many times the usual time.
 const PATIENCE_TIMES_MAX: u64 = 16;
-/// As many answers may be under way as have come in so many round trips.
-const WINDOW_ROUND_TRIPS: u64 = 3;
 
 #[derive(Clone, Debug)]
 pub struct Fetches {
@@ -39,8 +38,7 @@ pub struct Fetches {
     transfer: TransferTime,
     /// When a request was last repeated.
     repeated_at: Option<Time>,
-    /// Until when each of the latest answers counts towards [`Fetches::ranges_max`].
-    counted_until: [Time; READS_WAITING_MAX],
+    answers: RecentAnswers<READS_WAITING_MAX>,
 }
 
 #[derive(Clone, Debug)]
@@ -76,7 +74,7 @@ impl Fetches {
             silence_ns: 0,
             transfer: TransferTime::default(),
             repeated_at: None,
-            counted_until: Default::default(),
+            answers: RecentAnswers::NONE,
         }
     }
 
@@ -188,15 +186,13 @@ impl Fetches {
 
     /// An answer that was wanted has come from a source this far away.
     pub fn count_answer(&mut self, now: Time, round_trip_ns: u64) {
-        self.counted_until.rotate_right(1);
-        self.counted_until[0] = now.plus(WINDOW_ROUND_TRIPS * round_trip_ns);
+        self.answers.note(now, round_trip_ns);
     }
 
-    /// How many ranges may be under way. That grows only on a path that is both long and wide.
+    /// How many ranges may be under way.
     pub fn ranges_max(&self, now: Time, config: &Config) -> usize {
-        let recent = self.counted_until.iter().filter(|until| now < **until);
-        recent
-            .count()
+        self.answers
+            .window(now)
             .clamp(config.limits.fetches_max, config.far_fetches_max())
     }
 

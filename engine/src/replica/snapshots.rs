@@ -199,7 +199,8 @@ impl Replica {
         }
         let (source, round_trips) = (download.source(), &self.election.round_trips);
         download.cold_ns = round_trips.cold_ns(source);
-        download.parts_ahead = parts_ahead(&self.config.limits, round_trips.ns(source));
+        download.round_trip_ns = round_trips.ns(source);
+        download.parts_ahead = parts_ahead(&self.config.limits, download.round_trip_ns);
         // Another source begins again, so one that is alive gets as long as several parts may take.
         let mut patience_ns = round_trips.timeout_ns(source, &self.config);
         if self.election.is_heard_by(now, &self.config, source) {

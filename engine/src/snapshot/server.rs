@@ -45,7 +45,7 @@ impl SnapshotServer {
         let earned = u128::from(now.since(self.allowed_at)) * u128::from(bytes_per_s);
         let earned = u64::try_from(earned / 1_000_000_000).unwrap_or(u64::MAX);
         if earned > 0 {
-            // A burst may be as large as what one peer can have under way.
+            // A burst may be as large as what one near peer can have under way.
             let most = SNAPSHOT_PARTS_AHEAD * SNAPSHOT_PART_BYTES_MAX as u64;
             self.allowance = self.allowance.saturating_add(earned).min(most);
             self.allowed_at = now;
@@ -139,7 +139,7 @@ mod tests {
         assert!(serving.ask(part(2, 0)));
         assert!(serving.ask(part(2, 0)));
         assert_eq!(serving.waiting.len(), 1);
-        let taken = (1..100).filter(|i| serving.ask(part(3, *i))).count();
+        let taken = (1..1_000).filter(|i| serving.ask(part(3, *i))).count();
         assert_eq!(taken, WAITING_MAX - 1);
     }
 }

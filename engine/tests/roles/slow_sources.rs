@@ -1,12 +1,14 @@
-//! A replica catches up over 1 Mbit/s, which no fixed time allows for. As in QUIC, whatever is sent waits and arrives.
+//! A replica catches up over a narrow or a long link, which no fixed time or window allows for. As in QUIC, whatever is sent waits and arrives.
 
 use std::collections::{HashSet, VecDeque};
 
-use synod_engine::ids::Slot;
+use synod_engine::ids::{ReplicaId, Slot};
 use synod_engine::message::{Chosen, Message, SnapshotInfo, SnapshotPart, Value};
+use synod_engine::replica::Input;
+use synod_engine::seams::RoundTrip;
 
 use crate::ballot;
-use crate::one::{One, config, leading};
+use crate::one::{MS, One, config, leading};
 
 const BYTES_PER_MS: u64 = 125;
 const VALUE_BYTES: u64 = 50_000;
@@ -44,12 +46,18 @@ fn answer(request: &Message) -> Option<(u64, u64, Message)> {
     }
 }
 
-/// How many answers that are sent in three minutes are new, and how many are copies.
-fn answers(trim_floor: Slot) -> (usize, usize) {
-    let (mut one, mut heartbeat) = (One::new(config(3)), leading(ballot(1, 2), 10_000));
+/// The heartbeat of replica 2, which is far ahead.
+fn source(trim_floor: Slot) -> Message {
+    let mut heartbeat = leading(ballot(1, 2), 10_000);
     if let Message::Heartbeat(heartbeat) = &mut heartbeat {
         heartbeat.trim_floor = trim_floor;
     }
+    heartbeat
+}
+
+/// How many answers that are sent in three minutes are new, and how many are copies.
+fn answers(trim_floor: Slot) -> (usize, usize) {
+    let (mut one, heartbeat) = (One::new(config(3)), source(trim_floor));
     let (mut link, mut busy_until) = (VecDeque::new(), 0);
     let (mut seen, mut copies) = (HashSet::new(), 0);
     for ms in (0..180_000).step_by(30) {
@@ -77,4 +85,33 @@ fn only_the_first_fetch_brings_copies() {
 fn only_the_first_part_of_a_snapshot_brings_copies() {
     let (new, copies) = answers(SNAPSHOT.slot);
     assert!(new > 80 && copies <= 2, "{new} new, {copies} copies");
+}
+
+/// The most parts of a snapshot that are under way at once, on a link with a round trip of 100 ms on which a part takes so long.
+fn parts_under_way(part_ms: u64) -> usize {
+    let (mut one, heartbeat) = (One::new(config(3)), source(SNAPSHOT.slot));
+    let round_trip = RoundTrip::steady(100 * MS);
+    one.input(Input::RoundTrip {
+        peer: ReplicaId(2),
+        round_trip,
+    });
+    let (mut link, mut busy_until, mut most) = (VecDeque::new(), 0, 0);
+    for ms in 0..1_000 + 20 * part_ms {
+        let mut sent = one.at(ms).receive(2, heartbeat.clone());
+        if link.front().is_some_and(|(at, _)| *at <= ms) {
+            sent.extend(one.receive(2, link.pop_front().unwrap().1));
+        }
+        sent.extend(one.tick());
+        for (.., message) in sent.iter().filter_map(|each| answer(&each.message)) {
+            busy_until = busy_until.max(ms + 100) + part_ms;
+            link.push_back((busy_until, message));
+        }
+        most = most.max(link.len());
+    }
+    most
+}
+
+#[test]
+fn many_parts_are_under_way_only_if_a_long_link_is_wide() {
+    assert_eq!([1, 200].map(parts_under_way), [48, 4]);
 }

@@ -164,9 +164,9 @@ fn more_parts_are_requested_ahead_from_a_far_source() {
             bytes: vec![0; 256 << 10].into(),
         };
         let mut requests =
-            (0..30).map(|nth| one.receive(2, Message::SnapshotPart(part(nth))).len());
+            (0..60).map(|nth| one.receive(2, Message::SnapshotPart(part(nth))).len());
         assert_eq!(requests.next(), Some(4));
         requests.fold(4, |open, more| open - 1 + more)
     });
-    assert_eq!(asked, [4, 11, 16]);
+    assert_eq!(asked, [4, 11, 41]);
 }
