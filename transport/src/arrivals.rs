@@ -16,7 +16,7 @@ use crate::limits::Limits;
 /// The memory used by a frame in addition to its bytes: its entry in a queue and the reference to its buffer. Without
 /// this, very short frames could occupy fifty times the limit.
 pub const ARRIVAL_BYTES: usize = 64;
-/// A single client may use this fraction of the limit for clients.
+/// A single client may use this fraction of the limit for clients, and more while half of that remains free.
 const CLIENT_SHARES: usize = 8;
 
 /// Everything that has arrived since the last turn.
@@ -154,7 +154,9 @@ impl Arrivals {
             let bytes_max = self.limits.inbox_client_bytes_max;
             let full = self.client_bytes > 0 && self.client_bytes + bytes > bytes_max;
             let over = share.bytes > 0 && share.bytes + bytes > bytes_max / CLIENT_SHARES;
-            if full || over {
+            // A whole window arrives at once after a long turn, or when a lost packet is repaired.
+            let is_scarce = self.client_bytes + bytes > bytes_max / 2;
+            if full || over && is_scarce {
                 return false;
             }
         }
@@ -241,9 +243,11 @@ mod tests {
         let mut shares: Vec<ClientShare> =
             (1..=12).map(|id| ClientShare::new(ClientId(id))).collect();
         let taken = offer(&mut arrivals, &mut shares[0], 77, 4 << 20);
-        assert_eq!(taken, BYTES / CLIENT_SHARES / (ARRIVAL_BYTES + 1));
-        let mut all = taken;
-        for share in &mut shares[1..] {
+        assert_eq!(taken, BYTES / 2 / (ARRIVAL_BYTES + 1));
+        let of_second = offer(&mut arrivals, &mut shares[1], 77, 1 << 16);
+        assert_eq!(of_second, BYTES / CLIENT_SHARES / (ARRIVAL_BYTES + 1));
+        let mut all = taken + of_second;
+        for share in &mut shares[2..] {
             all += offer(&mut arrivals, share, 77, 1 << 16);
         }
         assert_eq!(all, BYTES / (ARRIVAL_BYTES + 1));
