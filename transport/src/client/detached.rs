@@ -178,6 +178,19 @@ impl DetachedClients {
         self.orders.take(&mut Waiting::default());
     }
 
+    /// The first client calls another replica, for as long as what this returns lasts.
+    pub fn call_other(&mut self, other: ReplicaId) -> Calling {
+        let (first, usual) = (
+            &self.callers[0],
+            std::mem::replace(&mut self.whom.replica, other),
+        );
+        let calling = self
+            .whom
+            .call(&first.clients, &self.orders, &first.persistence);
+        self.whom.replica = usual;
+        calling
+    }
+
     /// This client calls once more. Its former connection lasts as long as what this returns.
     pub fn call_beside(&mut self, at: usize) -> Calling {
         let caller = &mut self.callers[at];

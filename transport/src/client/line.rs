@@ -35,7 +35,7 @@ pub struct Line {
     /// The number of the call that led to it.
     pub call: u64,
     pub socket: usize,
-    replica: ReplicaId,
+    pub replica: ReplicaId,
     local: Local,
     clock: Clock,
     clients: Arc<Shared>,

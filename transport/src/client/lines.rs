@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use quinn_proto::{ConnectionHandle, Transmit};
+use synod_engine::ids::ReplicaId;
 
 use super::keep_alive::{LOOK_EVERY, on_tick};
 use super::line::{Line, Scratch};
@@ -43,6 +44,8 @@ pub struct Lines {
     unread: VecDeque<(usize, Received)>,
     /// The connection of each call that has not ended.
     calls: HashMap<u64, usize>,
+    /// How many of those go to each replica. Spare ones and those to a former leader say nothing about the load on the others.
+    calls_to: HashMap<ReplicaId, usize>,
     paths: Paths,
     reassembly: Reassembly,
     pub counters: FragmentCounters,
@@ -72,6 +75,7 @@ impl Lines {
             read: 0,
             unread: VecDeque::new(),
             calls: HashMap::new(),
+            calls_to: HashMap::new(),
             paths,
             reassembly: Reassembly::default(),
             counters: FragmentCounters::default(),
@@ -184,9 +188,10 @@ impl Lines {
         let (to, now) = (&call.to, self.now);
         let name = replica_name(to.local.cluster, to.replica);
         let discovery = self.paths.discovery(now, to.address, |_| None);
-        let is_one_of_few = self.calls.len() < FRAGMENTING_CLIENTS_MAX && self.packets_max > 1;
+        let others = self.calls_to.entry(to.replica).or_default();
+        let is_one_of_few = *others < FRAGMENTING_CLIENTS_MAX && self.packets_max > 1;
         let rate = is_one_of_few.then_some(FRAGMENTS_FROM_BYTES_PER_S);
-        let (transport, settings) = endpoint::for_line(discovery, self.calls.len());
+        let (transport, settings) = endpoint::for_line(discovery, *others);
         let mut config = to.config.clone();
         config.transport_config(transport);
         match self
@@ -197,6 +202,7 @@ impl Lines {
             Ok(begun) => {
                 let (ConnectionHandle(at), timeout) = (begun.0, to.local.timeout);
                 self.calls.insert(call.number, at);
+                *others += 1;
                 let line = Line::new(call, socket);
                 let connection = self.connections.insert(now, begun, settings, line);
                 connection.fragmentation = Fragmentation::of(discovery, rate, now);
@@ -388,7 +394,12 @@ impl Lines {
             connection.quic.close(self.now, code as u32, &reason);
         }
         connection.limit = None;
-        self.calls.remove(&connection.stage.call);
+        if self.calls.remove(&connection.stage.call).is_some() {
+            *self
+                .calls_to
+                .get_mut(&connection.stage.replica)
+                .expect("it was counted") -= 1;
+        }
         if connection.stage.end(end) {
             let address: SocketAddr = connection.quic.remote_address();
             if let Some(mtu) = connection.quic.found_mtu() {

@@ -13,7 +13,7 @@ use crate::gso::packets_of;
 use crate::paths::{Discovery, ETHERNET_MTU, PACKET_BYTES_MAX};
 use crate::quic::{Connection, Losses};
 
-/// A client that finds so many others, in its process or at its replica, is not expected to move much, and has no fragments.
+/// A connection that finds so many others to its replica, in its process or there, is not expected to move much, and has no fragments.
 pub const FRAGMENTING_CLIENTS_MAX: usize = 32;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// One lost fragment loses its whole packet. Beyond this share, congestion control would take that for a full queue.
