@@ -84,6 +84,11 @@ impl Search {
         self.spare.take_if(|spare| *spare == replica);
     }
 
+    /// Its port has refused a packet. The connection may last for seconds, but nobody should count on an answer.
+    pub fn doubt(&mut self, replica: ReplicaId) {
+        self.failed.insert(replica);
+    }
+
     /// A connection was no longer wanted.
     pub fn left(&mut self, replica: ReplicaId) {
         self.up.remove(replica);
@@ -152,6 +157,10 @@ impl Search {
         let others = || self.in_turn().filter(|each| Some(*each) != leader);
         let reachable = others().find(|each| !self.failed.contains(*each));
         self.spare = reachable.or_else(|| others().next());
+        if reachable.is_none() {
+            // Any of them may be back, so they all get another turn.
+            self.failed = ReplicaSet::EMPTY;
+        }
     }
 
     /// The replicas to which there should be connections.
@@ -276,7 +285,7 @@ mod tests {
         assert!(search.lacks_spare());
         search.choose_spare();
         assert_eq!(search.sought(), set(&[2, 5]));
-        for next in [5, 1, 3] {
+        for next in [5, 1, 3, 4, 5, 1, 3] {
             assert_eq!(search.sought(), set(&[2, next]));
             search.failed(ReplicaId(next));
             search.choose_spare();

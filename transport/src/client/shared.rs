@@ -7,15 +7,14 @@ mod departures;
 mod footprint;
 mod leader;
 mod learned;
+mod sending;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use synod_engine::client::Session;
 use synod_engine::ids::{IdMap, REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time};
-use synod_engine::wire::Frame;
 use synod_engine::wire::client::{
     Answers, ClientMessage, ReplicaStatus, ServerMessage, Unanswered,
 };
@@ -69,7 +68,7 @@ pub struct Core {
     timers: BTreeSet<(Time, usize)>,
     /// Clients to which something has happened.
     pending: Vec<usize>,
-    /// Clients whose requests found a queue full.
+    /// Clients whose requests found a queue full, in the order in which they get room.
     blocked: Vec<usize>,
     /// Replicas for which something was queued.
     unsent: ReplicaSet,
@@ -375,70 +374,6 @@ impl Core {
             (member.session).note_arrivals(|id| self.replicas[usize::from(id.0)].heard_at);
             self.step(now, at, |session| session.tick(now));
         }
-    }
-
-    fn retry_blocked(&mut self) {
-        for at in std::mem::take(&mut self.blocked) {
-            if let Some(member) = &mut self.members[at] {
-                member.is_blocked = false;
-                self.note(at);
-            }
-        }
-    }
-
-    /// Delivers the events of the clients on the list, and sends their frames.
-    fn settle(&mut self, now: Time) {
-        let mut pending = std::mem::take(&mut self.pending);
-        for at in pending.drain(..) {
-            let Some(mut member) = self.members[at].take() else {
-                continue;
-            };
-            member.is_pending = false;
-            member.deliver();
-            let has_room = self.transmit(now, &mut member);
-            if !has_room && !std::mem::replace(&mut member.is_blocked, true) {
-                self.blocked.push(at);
-            }
-            self.schedule(at, &mut member);
-            self.members[at] = Some(member);
-        }
-        // Its memory is used again.
-        self.pending = pending;
-    }
-
-    /// Queues the frames of a client. Returns whether there was room for all of them.
-    fn transmit(&mut self, now: Time, member: &mut Member) -> bool {
-        while let Some(to) = member.session.wants_to_send(now) {
-            let (_, out) = self
-                .replica(to)
-                .up
-                .as_ref()
-                .expect("it sends to connected ones");
-            // The driving task looks again when there is room.
-            if out.bytes() > QUEUE_BYTES_MAX {
-                return false;
-            }
-            let (_, frame) = member.session.poll(now).expect("it wants to send");
-            self.push(to, &frame);
-        }
-        true
-    }
-
-    /// Queues a frame, and returns whether there was room for it.
-    fn push(&mut self, to: ReplicaId, frame: &Frame) -> bool {
-        let Some((_, out)) = &mut self.replica(to).up else {
-            return false;
-        };
-        // Whoever asks what this replica does not know gets no answer, and waits for the reply.
-        let has_room = frame.kind() > out.kind_max || out.push(&frame.head, &frame.body);
-        self.unsent.insert(to);
-        has_room
-    }
-
-    /// The same for a message that belongs to no session.
-    pub fn say(&mut self, to: ReplicaId, message: &ClientMessage) -> bool {
-        let (head, body) = (message.encode(), Bytes::new());
-        self.push(to, &Frame { head, body })
     }
 
     /// Requests the status of a replica. Returns `None` if it is not connected yet.

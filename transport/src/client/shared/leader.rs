@@ -29,6 +29,8 @@ impl Shared {
         self.change(|core| {
             core.replica(replica).doubt();
             core.each(|member| member.session.on_doubted(now, replica));
+            core.search.doubt(replica);
+            core.seek();
         });
     }
 

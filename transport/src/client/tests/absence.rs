@@ -175,6 +175,7 @@ async fn a_spare_connection_that_outlasts_a_report_is_replaced() {
     {
         let search = &mut clients.lock().search;
         search.learn(leader);
+        search.connected(REPLICA);
         search.announced(ballot(2), leader);
     }
     call.doubted.notify_one();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_engine::client::{Session, SessionConfig};
-use synod_engine::ids::{Ballot, ReplicaId, ReplicaSet, Time};
+use synod_engine::ids::{Ballot, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::wire::client::{ReadMode, Reason, ServerMessage, Unanswered};
 
 use super::{MTU_MIN, REPLICA, Search, Shared, calling, identities};
@@ -13,6 +13,7 @@ use crate::client::member::Member;
 use crate::client::network::ClientNetwork;
 use crate::client::orders::Orders;
 use crate::client::refusal::Refusal;
+use crate::client::shared::QUEUE_BYTES_LIMIT;
 use crate::driver::streams::OutStream;
 
 /// The time for a spare connection has long come when the task learns that one is missing, and nothing else wakes it.
@@ -47,28 +48,86 @@ fn clients_are_refused_for_good_only_when_nobody_is_left_to_try() {
     assert!(verdicts.eq([false, false, true]));
 }
 
-#[test]
-fn queries_that_a_minority_keeps_refusing_have_the_others_called() {
-    let (orders, all, token) = (Arc::new(Orders::default()), ReplicaSet::first(5), 4);
-    let clients = Arc::new(Shared::new(Search::new(all, 0), Arc::clone(&orders)));
+/// Those that search among five replicas, and have connections to the first two.
+fn connected_to_two() -> Arc<Shared> {
+    let orders = Arc::new(Orders::default());
+    let clients = Arc::new(Shared::new(
+        Search::new(ReplicaSet::first(5), 0),
+        Arc::clone(&orders),
+    ));
     orders.siblings.join(&clients);
-    let id = quinn_proto::StreamId::new(quinn_proto::Side::Client, quinn_proto::Dir::Bi, 0);
     for replica in [1, 2] {
-        clients.connected(
-            ReplicaId(replica),
-            replica.into(),
-            OutStream::new(id, 1_000, None),
-        );
+        clients.connected(ReplicaId(replica), replica.into(), empty_queue());
     }
-    let mut reader = Session::reader(SessionConfig {
-        replicas: all,
+    clients
+}
+
+fn empty_queue() -> OutStream {
+    let id = quinn_proto::StreamId::new(quinn_proto::Side::Client, quinn_proto::Dir::Bi, 0);
+    OutStream::new(id, QUEUE_BYTES_LIMIT, None)
+}
+
+fn config(token: u64, reads: ReadMode) -> SessionConfig {
+    SessionConfig {
+        replicas: ReplicaSet::first(5),
         token,
-        reads: ReadMode::Follower,
-        outstanding_max: 1,
-        request_bytes_max: 1_000,
-        retry_after_ns: 0,
+        reads,
+        outstanding_max: 100,
+        request_bytes_max: 1 << 20,
+        retry_after_ns: u64::MAX / 64,
         resend_delay_ns: 0,
         deadline_ns: u64::MAX / 2,
+    }
+}
+
+/// The spare may have died as well. Nothing is sent to it, so nothing would tell.
+#[test]
+fn another_replica_is_called_as_soon_as_the_leaders_port_refuses_a_packet() {
+    let clients = connected_to_two();
+    clients.hear(Ballot::ZERO, REPLICA);
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
+    clients.doubt(REPLICA);
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(3));
+    clients.connected(REPLICA, 7, empty_queue());
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
+}
+
+#[test]
+fn a_session_with_a_backlog_leaves_the_others_their_turns_in_a_full_queue() {
+    let (clients, now) = (connected_to_two(), Time(0));
+    clients.hear(Ballot::ZERO, REPLICA);
+    let command = Bytes::from([&600_000_u32.to_le_bytes()[..], &[0; 600_000]].concat());
+    let [heavy, light] = [(1, 50), (2, 1)].map(|(token, commands)| {
+        let mut own = Session::new(config(token, ReadMode::Quorum));
+        own.on_message(
+            now,
+            REPLICA,
+            ServerMessage::Opened {
+                token,
+                session: SessionId(token),
+            },
+        );
+        (0..commands).for_each(|_| _ = own.submit(now, command.clone(), 1).unwrap());
+        clients.join(Member::new(own, token))
+    });
+    for still_waits in [true, false] {
+        // To submit more does not make it the first.
+        for _ in 0..2 {
+            clients.change(|core| core.note(heavy));
+            clients.drive(|_| {});
+        }
+        let mut core = clients.lock();
+        assert_eq!(core.member(light).is_blocked, still_waits);
+        core.replica(REPLICA).up = Some((1, empty_queue()));
+    }
+}
+
+#[test]
+fn queries_that_a_minority_keeps_refusing_have_the_others_called() {
+    let (clients, token) = (connected_to_two(), 4);
+    let mut reader = Session::reader(SessionConfig {
+        retry_after_ns: 0,
+        ..config(token, ReadMode::Follower)
     });
     let first = reader
         .query(Time(0), Bytes::from_static(&[0; 4]), 1)
@@ -84,5 +143,5 @@ fn queries_that_a_minority_keeps_refusing_have_the_others_called() {
         });
         clients.received(ReplicaId(replica), &mut vec![refusal], |_| {});
     }
-    assert_eq!(clients.lock().search.sought(), all);
+    assert_eq!(clients.lock().search.sought().len(), 5);
 }
