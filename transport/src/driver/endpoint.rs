@@ -78,6 +78,8 @@ pub struct Endpoint {
     connections: Connections,
     /// The connection for which the last datagram came, if it has not been looked at since.
     current: Option<usize>,
+    /// How many packets have come for it in a row.
+    burst_packets: usize,
     links: Links,
     clients: Clients,
     arrivals: Arrivals,
@@ -167,6 +169,7 @@ impl Endpoint {
             reassembly: Reassembly::default(),
             connections,
             current: None,
+            burst_packets: 0,
             links,
             clients: Clients::default(),
             arrivals: Arrivals::new(config.limits.clone(), Arc::clone(counters)),
@@ -190,10 +193,10 @@ impl Endpoint {
     pub fn receive(&mut self, mut received: Received) {
         while let Some(packet) = self.next_packet(&mut received) {
             match self.connections.receive(self.now, &received, packet) {
-                Came::For(at) if self.current == Some(at) => {}
+                Came::For(at) if self.current == Some(at) => self.continue_burst(at),
                 Came::For(at) => {
                     self.leave_current();
-                    self.current = Some(at);
+                    (self.current, self.burst_packets) = (Some(at), 1);
                 }
                 Came::Caller(incoming) => self.note_caller(*incoming),
                 // Anybody can draw these with short packets, so they leave room for the answers to callers.

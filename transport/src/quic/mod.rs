@@ -31,7 +31,7 @@ mod varint;
 pub use connection::{Connection, Probe, Settings};
 pub use header::split;
 pub use recovery::Losses;
-pub use recv_stream::Ended;
+pub use recv_stream::{Ended, READY_CHUNKS_MAX};
 pub use routes::Routes;
 pub use session::{Accepting, Dialling};
 

@@ -11,7 +11,7 @@ use super::violation;
 /// A shorter chunk that has to wait behind another one is copied. It would keep its whole packet in memory.
 const CHUNK_BYTES_MIN: usize = 512;
 /// So is any chunk that has to wait behind so many. Each of them may keep a whole train.
-const READY_CHUNKS_MAX: usize = 64;
+pub const READY_CHUNKS_MAX: usize = 64;
 /// The limit on pieces beyond a gap. A full window of the smallest packets has fewer, in whichever order they come.
 const EARLY_PIECES_MAX: u64 = 16_384;
 /// A connection with a small window may have a piece for each so many bytes of it. Each takes about 70 bytes beside its contents.

@@ -19,6 +19,7 @@ use crate::driver::peer::PeerStreams;
 use crate::invitation;
 use crate::link_report::LinkReport;
 use crate::metrics;
+use crate::quic::READY_CHUNKS_MAX;
 use crate::slow_clients;
 
 impl Endpoint {
@@ -32,6 +33,14 @@ impl Endpoint {
                 self.connections.note_output(at);
             }
             _ => self.counters.link_dropped_frames.add(1),
+        }
+    }
+
+    /// A long burst is read in parts, because a stream copies what waits behind many chunks.
+    pub(super) fn continue_burst(&mut self, at: usize) {
+        self.burst_packets += 1;
+        if self.burst_packets.is_multiple_of(READY_CHUNKS_MAX) {
+            self.drive(at);
         }
     }
 
