@@ -21,6 +21,11 @@ pub fn interval(handshake_max: Duration) -> Duration {
     handshake_max / 2
 }
 
+/// The same after a start. A peer that has not noticed the restart calls within about this time, and any other one much later.
+pub fn first_delay(handshake_max: Duration) -> Duration {
+    handshake_max / 32
+}
+
 /// The replica whose certificate `leaf` is, unless that is this one or one of those that dial it.
 pub fn sender(
     leaf: Option<&CertificateDer<'_>>,

@@ -77,11 +77,9 @@ impl Dialler {
         is_due.then(|| self.addresses.get(self.at).copied())?
     }
 
-    /// The peer has invited a call to this address. Returns whether to make one, beside those that are due anyway.
-    pub fn follows_invitation(&mut self, address: SocketAddr, now: Instant) -> bool {
-        let tried = self.addresses.get(self.at);
-        let is_new = tried.is_none_or(|tried| !same(*tried, address));
-        let follows = is_new && !self.is_connected() && now >= self.invitations_from;
+    /// The peer has invited a call. Returns whether to make one, beside those that are due anyway.
+    pub fn follows_invitation(&mut self, now: Instant) -> bool {
+        let follows = !self.is_connected() && now >= self.invitations_from;
         if follows {
             self.invitations_from = now + self.pause;
         }

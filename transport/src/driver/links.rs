@@ -61,7 +61,7 @@ impl Links {
                 up: None,
                 dialler: dials.then(|| Dialler::new(seed, timeout, address, now)),
                 expected_from: address.filter(|_| !dials),
-                invite_at: now + invitation::interval(timeout),
+                invite_at: now + invitation::first_delay(timeout),
                 history: LinkHistory::new(peer, Arc::clone(counters)),
                 log: RateLimitedLog::default(),
             });

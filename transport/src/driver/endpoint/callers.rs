@@ -279,7 +279,7 @@ impl Endpoint {
             .get_mut(peer)
             .expect("every other replica has a link");
         let dialler = link.dialler.as_mut().expect("it does not dial this one");
-        if dialler.follows_invitation(address, self.now) {
+        if dialler.follows_invitation(self.now) {
             self.dial(peer, address);
         } else if let Some(at) = dialler.connection()
             && let Some(connection) = self.connections.get_mut(at)

@@ -95,3 +95,16 @@ fn resets_leave_room_for_other_answers() {
     }
     assert_eq!(omitted(&world), 300 - 128);
 }
+
+/// The calls of its peer are 200 ms apart.
+#[test]
+fn a_replica_that_starts_is_linked_soon_whenever_it_was_last_called() {
+    for away_ms in [10, 110] {
+        let mut world = World::new(2, 28);
+        world.stop(1);
+        world.run(millis(away_ms), false);
+        world.start(1);
+        world.run(millis(70), false);
+        world.expect_links();
+    }
+}

@@ -12,7 +12,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "transport/src/driver/dialler.rs",
-            "let follows = «is_new» &&",
+            "let follows = «!self.is_connected()» &&",
             "false",
         )],
     ),
