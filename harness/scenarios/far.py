@@ -47,6 +47,13 @@ def far_returns(runs):
     return figures
 
 
+def far_snapshot(runs):
+    """Replica 3 is 100 ms away and has lost its disk. The others write 30 MB/s."""
+    flags = [*STORE, "--reads", 0, "--payload", 4096, "--rate", 7500, "--leader", 1, "--fault", "wipe 3 at 0s"]
+    results = on_network(runs, third("delay_ms = 50"), flags, seconds=30, warmup=15)
+    return {"behind for, s": summary(result["replica_gauges"]["3"]["longest_catch_up_us"] / 1e6 for result in results)}
+
+
 def third(link):
     return "\n".join(f'links."{near}-3" = {{ {link} }}' for near in (1, 2))
 

@@ -27,7 +27,8 @@ sys.dont_write_bytecode = True
 from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from disk import disk, first_write
-from far import far_reads, far_returns, stalling_disks
+from far import far_reads, far_returns, far_snapshot, stalling_disks
+from gaps import absent_follower, gaps
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from paths import paths, random_paths
 from reference import reference
@@ -336,6 +337,8 @@ ROWS = [
     ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),
+    ("gaps", "loopback, larger clusters and two ends at once", 6, gaps),
+    ("absent", "loopback, a follower stays down", 4, absent_follower),
     ("second-kill", "loopback, two kills at the peak, a state of 100 MB", 8, second_kill),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
     ("calm", "loopback, no reason to elect anybody", 14, calm),
@@ -364,6 +367,7 @@ ROWS = [
     ("far-failover", "the leader dies, on long paths", 6, far_failover),
     ("far-reads", "reads on long paths", 3, far_reads),
     ("far-returns", "a replica catches up over a long or narrow path", 8, far_returns),
+    ("far-snapshot", "a replica fetches 410 MB of state over a long path", 5, far_snapshot),
     ("stalling-disks", "replicated writes while the disks stall", 1, stalling_disks),
     ("hard-paths", "all systems on narrow and long paths", 22, hard_paths),
     ("regions", "five regions, 1 % loss between them, 1,000 commands/s", 15, regions),

@@ -1,0 +1,32 @@
+"""The rows of targets.py about failures and restarts that one SIGKILL among three replicas does not show."""
+
+from runs import cpu, summary
+
+
+def gaps(runs):
+    """Each case happens ten times in a run, under a light load from one client."""
+    cases = [
+        ("the leader of nine", 9, [("kill leader", 0, 700)]),
+        ("the leader and a follower of five", 5, [("kill follower", 0, 700), ("kill leader", 0, 700)]),
+        ("two followers restart in turn", 3, [("terminate 3", 0, 30), ("terminate 2", 250, 700)]),
+    ]
+    figures = {}
+    for name, replicas, steps in cases:
+        faults = [f"{action} at {start + after}ms for {length}ms" for start in range(1000, 20_000, 2000) for action, after, length in steps]
+        flags = ["--replicas", replicas, "--leader", 1, "--clients", 1, "--rate", 5000, *(word for fault in faults for word in ("--fault", fault))]
+        (results,) = runs.several(flags, seconds=21, warmup=0)
+        each = [fault.get("gap_ms", 0) for result in results for fault in result["faults"]]
+        longest = [max(each[at : at + len(steps)]) for at in range(0, len(each), len(steps))]
+        figures[f"{name}: gap, ms"] = summary(longest)
+        figures[f"{name}: over 150 ms, of {len(longest)}"] = {"value": sum(gap > 150 for gap in longest)}
+    return figures
+
+
+def absent_follower(runs):
+    """What the others pay while a follower stays down."""
+    figures = {}
+    for durability, outstanding in (("sync", 4096), ("replicated", 1024)):
+        flags = ["--durability", durability, "--outstanding", outstanding, "--leader", 1, "--fault", "kill 3 at 0s for 10s"]
+        (results,) = runs.several(flags, seconds=10, warmup=0)
+        figures[f"{durability}: replica CPU, us"] = summary(map(cpu, results))
+    return figures
