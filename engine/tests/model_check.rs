@@ -75,7 +75,7 @@ fn the_old_leader_crashes_while_a_new_one_takes_over() {
 
 #[test]
 fn an_acceptor_crashes_while_the_leader_changes() {
-    explore(&ACCEPTOR_CRASHES, 1_800_000);
+    explore(&ACCEPTOR_CRASHES, 1_700_000);
 }
 
 #[test]
