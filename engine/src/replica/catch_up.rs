@@ -38,7 +38,8 @@ impl Replica {
             self.fetches.count_answer(now, round_trip_ns);
         }
         // Still behind: the next part is requested at once, and answers that are left over wait only for the disk.
-        if asked || self.fetches.has_next(self.slots.commit_index()) {
+        let commit_index = self.slots.commit_index();
+        if asked || commit_index > before || self.fetches.has_next(commit_index) {
             self.catch_up(now, 0, out);
         }
         self.after_answers(now, before, out);
@@ -49,9 +50,14 @@ impl Replica {
         let commit_index = self.slots.commit_index();
         if commit_index > before {
             self.continue_phase1(now, out);
-            // A new leader may be waiting to learn where the stream for this replica can begin.
+            // The leader may be waiting to learn where the stream for this replica can begin.
             let has_caught_up = commit_index >= self.learner.known();
-            if has_caught_up && self.heartbeat_role(now) == HeartbeatRole::Leaderless {
+            if has_caught_up
+                && matches!(
+                    self.heartbeat_role(now),
+                    HeartbeatRole::Leaderless | HeartbeatRole::Follower
+                )
+            {
                 self.election.hasten_heartbeat(now);
             }
         }
@@ -112,7 +118,7 @@ impl Replica {
         if held >= self.learner.known() {
             return self.fetches.caught_up();
         }
-        if !self.learner.is_impatient(now, patience_ns) {
+        if !self.learner.is_impatient(now, patience_ns) && !self.fetches.waits() {
             return;
         }
         let own = self.config.replica;
@@ -131,7 +137,7 @@ impl Replica {
             .best_source(now, config, held, goal, None)
             .is_some()
         {
-            let heard = election.worth_waiting_for(now, config, goal);
+            let heard = election.worth_waiting_for(now, config, held);
             self.fetches.expire_unheard(now, heard);
         }
         // Limits the number of requests at a time, however short the timers are.

@@ -256,6 +256,7 @@ impl Replica {
         }
         if let Role::Leader(leader) = &mut self.role {
             leader.on_heartbeat(now, from, &heartbeat, &self.slots, &self.config);
+            self.send_unstreamed(from, out);
         }
         self.learner
             .observe_commit_index(now, commit_index, self.slots.commit_index());

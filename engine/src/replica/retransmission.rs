@@ -3,7 +3,7 @@
 
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Time};
 use crate::message::{Message, Missing};
-use crate::output::Output;
+use crate::output::{Output, ReadForPeer};
 
 use super::{Replica, Role};
 
@@ -66,6 +66,18 @@ impl Replica {
         // Nobody may hear of a ballot before its own promise is durable.
         if candidate.announced && self.config.voters.contains(peer) {
             self.send_prepare(ReplicaSet::one(peer), out);
+        }
+    }
+
+    /// A follower cannot tell a stream that has ended from a slow one, and would fetch only after a timeout. So it gets its next slot
+    /// from the WAL without having asked, which makes it ask for the rest.
+    pub(super) fn send_unstreamed(&mut self, to: ReplicaId, out: &mut Output) {
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(slot) = leader.take_unstreamed(to, self.slots.base())
+            && slot >= self.acceptor.trim_floor()
+        {
+            let (from, through) = (slot, slot);
+            out.reads.push(ReadForPeer { to, from, through });
         }
     }
 

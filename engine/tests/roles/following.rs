@@ -270,7 +270,7 @@ fn an_answer_is_learned_in_order_and_asks_for_the_rest_at_once() {
     // What leaves a gap is of no use.
     assert_eq!(one.receive(2, chosen(4, &["d"])), []);
     assert_eq!(one.records.len(), 2);
-    // Nobody asked for this one: it is learned, and that is all.
+    // Nobody asked for this one: it is learned, and the rest is requested already.
     assert_eq!(one.receive(2, chosen(2, &["b", "c"])), []);
     assert_eq!(one.records.len(), 3);
     assert_eq!(one.count(metrics::SLOTS_FETCHED), 3);
@@ -281,8 +281,9 @@ fn an_answer_is_learned_in_order_and_asks_for_the_rest_at_once() {
 fn what_was_learned_restarts_the_clock_and_what_was_known_does_not() {
     let mut one = One::new(config(3));
     one.receive(2, leading(ballot(1, 2), 5));
-    one.at(100).receive(2, chosen(1, &["a"]));
-    assert_eq!(one.at(299).receive(2, leading(ballot(1, 2), 5)), []);
+    one.at(100)
+        .receive(2, accept(ballot(1, 2), 1, 0, value("a")));
+    one.at(299).receive(2, leading(ballot(1, 2), 5));
     assert_eq!(one.receive(2, chosen(1, &["a"])), []);
     assert_eq!(one.tick(), []);
     assert_eq!(one.at(300).tick(), [to(&[2], fetch(2, 5))]);

@@ -1,4 +1,4 @@
-//! How long nobody leads after processes have ended, in simulated time and with the default timers.
+//! How long nothing is chosen after processes have ended, in simulated time and with the default timers.
 //!
 //! A race that costs a timeout once in a hundred elections breaks no invariant, and twenty real kills rarely show it.
 
@@ -9,11 +9,45 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::random::SplitMix64;
 
 use crate::one::MS;
-use cluster::Cluster;
+use cluster::{Cluster, Process};
 
 /// Kills the leader of a loaded cluster, and then does `more`. No gap may be long enough for a timeout to have ended it, beyond
 /// the one that a silent end needs.
 fn check(sizes: &[u8], value_bytes: usize, more: impl Fn(&mut Cluster, &mut SplitMix64)) {
+    check_gaps(sizes, value_bytes, |cluster, random| {
+        let killed_at = cluster.now;
+        cluster.kill(cluster.leader().expect("it still leads"));
+        more(cluster, random);
+        let needed_ns = u64::from(!cluster.has_hints) * Timers::default().election_timeout_ns;
+        cluster.run_until_led().since(killed_at.plus(needed_ns))
+    });
+}
+
+/// One follower is away for a while, and the other one leaves as soon as it is back.
+fn check_return(value_bytes: usize, meanwhile: fn(Process) -> Process) {
+    check_gaps(&[3], value_bytes, |cluster, random| {
+        let leave = |cluster: &mut Cluster| {
+            let follower = cluster.find(|replica| !replica.leads());
+            cluster.disconnect(follower.expect("one is left"))
+        };
+        let first = leave(cluster);
+        cluster.run_for(random.below(100 * MS));
+        leave(cluster);
+        let left_at = cluster.now;
+        cluster.connect(meanwhile(first));
+        // What was accepted before is chosen by then.
+        cluster.run_for(15 * MS);
+        let before = cluster.commit_index();
+        cluster.run_until(|cluster| cluster.commit_index() > before);
+        cluster.now.since(left_at)
+    });
+}
+
+fn check_gaps(
+    sizes: &[u8],
+    value_bytes: usize,
+    gap_ns: impl Fn(&mut Cluster, &mut SplitMix64) -> u64,
+) {
     let seeds = std::env::var("SYNOD_SEEDS").map_or(150, |seeds| seeds.parse().expect("a number"));
     let mut failures = Vec::new();
     for &replicas in sizes {
@@ -23,14 +57,7 @@ fn check(sizes: &[u8], value_bytes: usize, more: impl Fn(&mut Cluster, &mut Spli
             cluster.run_for(70 * MS + random.below(30 * MS));
             cluster.value_bytes = value_bytes;
             cluster.run_for(10 * MS);
-            let killed_at = cluster.now;
-            cluster.kill(cluster.leader().expect("it still leads"));
-            more(&mut cluster, &mut random);
-            let needed_ns = u64::from(!cluster.has_hints) * Timers::default().election_timeout_ns;
-            (
-                cluster.run_until_led().since(killed_at.plus(needed_ns)) / MS,
-                seed,
-            )
+            (gap_ns(&mut cluster, &mut random) / MS, seed)
         };
         let mut gaps: Vec<(u64, u64)> = (0..seeds).map(gap).collect();
         gaps.sort_unstable();
@@ -83,4 +110,14 @@ fn the_first_candidate_dies_too() {
         cluster.run_for(random.below(6 * MS));
         cluster.kill(first);
     });
+}
+
+#[test]
+fn a_follower_is_needed_just_after_its_restart() {
+    check_return(100, Process::restarted);
+}
+
+#[test]
+fn a_follower_is_needed_that_has_missed_more_than_memory_holds() {
+    check_return(100 << 10, |process| process);
 }

@@ -3,7 +3,7 @@
 use super::{Candidacy, Election, is_far_behind};
 use crate::config::Config;
 use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
-use crate::message::HeartbeatRole;
+use crate::message::{Heartbeat, HeartbeatRole};
 use crate::paxos::round_trips::NEAR_NS;
 
 impl Election {
@@ -39,9 +39,7 @@ impl Election {
     ) -> Option<ReplicaId> {
         self.fresh(now, config)
             .filter(|(replica, heartbeat)| {
-                Some(*replica) != except
-                    && heartbeat.commit_index > commit_index
-                    && heartbeat.trim_floor <= commit_index.next()
+                Some(*replica) != except && has_next(heartbeat, commit_index)
             })
             // Asking a replica that has ended or does not hear this one would cost a timeout.
             .max_by_key(|(replica, heartbeat)| {
@@ -57,10 +55,10 @@ impl Election {
             .map(|(replica, _)| replica)
     }
 
-    /// The replicas that may still answer a fetch. One that is gone and overdue counts only while no other has all slots up to `through`.
-    pub fn worth_waiting_for(&self, now: Time, config: &Config, through: Slot) -> ReplicaSet {
+    /// The replicas that may still answer a fetch. One that is gone and overdue counts only while no other has the slot after `held`.
+    pub fn worth_waiting_for(&self, now: Time, config: &Config, held: Slot) -> ReplicaSet {
         let present = || self.present(now, config);
-        match present().any(|(_, last)| last.commit_index >= through) {
+        match present().any(|(_, last)| has_next(last, held)) {
             true => present().map(|(peer, _)| peer).collect(),
             false => self.heard_from(now, config),
         }
@@ -100,4 +98,9 @@ impl Election {
         let present = self.present(now, config).map(|(replica, _)| replica);
         self.round_trips.is_near(peer, present)
     }
+}
+
+/// Whether the slot after `held` can be fetched from the sender.
+fn has_next(heartbeat: &Heartbeat, held: Slot) -> bool {
+    heartbeat.commit_index > held && heartbeat.trim_floor <= held.next()
 }

@@ -27,6 +27,8 @@ pub struct Peer {
     /// Whether Accepts are being streamed to it. Otherwise the peer fetches values, and its heartbeats show when it
     /// has caught up.
     pub streaming: bool,
+    /// Where its stream has ended, if it may still be waiting for more. Zero: nothing is under way.
+    pub ended_at: Option<Slot>,
     /// Every slot below this one was sent at least once.
     pub sent_below: Slot,
     /// What was sent but not acknowledged.
@@ -132,6 +134,7 @@ impl Peer {
     pub fn rewind(&mut self, now: Time, next: Slot) {
         self.next = next;
         self.streaming = true;
+        self.ended_at = None;
         self.unacknowledged.clear();
         self.unacknowledged_bytes = 0;
         self.stuck_since = now;

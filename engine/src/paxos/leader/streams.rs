@@ -23,7 +23,17 @@ impl Leader {
     pub fn pause_stream(&mut self, peer: ReplicaId) {
         if let Some(peer) = self.peer_mut(peer) {
             peer.streaming = false;
+            peer.ended_at = Some(Slot::ZERO);
         }
+    }
+
+    /// The slot for which a peer waits in vain, because it is below `base` and has left memory. This is returned once, when all that was
+    /// streamed has arrived.
+    pub fn take_unstreamed(&mut self, peer: ReplicaId, base: Slot) -> Option<Slot> {
+        let peer = self.peer_mut(peer)?;
+        let awaited = peer.received.next();
+        let ended_at = peer.ended_at.take_if(|end| (*end..base).contains(&awaited));
+        ended_at.map(|_| awaited)
     }
 
     pub fn note_unsent(&mut self, peer: ReplicaId, bytes: usize) {
@@ -120,6 +130,7 @@ impl Leader {
             if peer.next < slots.base() {
                 // The values have left memory while the peer was behind, so it has to fetch them.
                 peer.streaming = false;
+                peer.ended_at = Some(peer.next);
                 continue;
             }
             return Some((peer.replica, peer.next));

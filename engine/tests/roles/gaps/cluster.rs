@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 
 use synod_engine::config::Config;
-use synod_engine::ids::{ReplicaId, Time};
-use synod_engine::message::{Chosen, Message, Value};
+use synod_engine::ids::{Incarnation, ReplicaId, Slot, Time};
+use synod_engine::message::{Chosen, Message, Record, Value};
 use synod_engine::output::Output;
 use synod_engine::random::SplitMix64;
 use synod_engine::replica::{Input, Replica};
+use synod_engine::wire::client::Request;
 
 use crate::one::{MS, One, request};
 
 const LINK_NS: u64 = MS / 10;
 const TURN_NS: u64 = MS / 20;
 const SYNC_NS: u64 = MS / 2;
+/// Less than the default, which would take long to fill.
+const CACHE_BYTES_MAX: usize = 4 << 20;
 
 pub struct Cluster {
     pub now: Time,
@@ -26,22 +29,21 @@ pub struct Cluster {
     alive: BTreeMap<ReplicaId, Process>,
 }
 
-struct Process {
+pub struct Process {
     replica: Replica,
     inputs: BTreeMap<Time, Vec<Input>>,
     busy_until: Time,
     synced_at: Time,
     chosen: Vec<Value>,
+    records: Vec<Record>,
 }
 
 impl Cluster {
     pub fn new(replicas: u8, seed: u64) -> Cluster {
-        let start = |id| Process {
-            replica: One::new(Config::new(id, replicas, seed)).replica,
-            inputs: BTreeMap::new(),
-            busy_until: Time(0),
-            synced_at: Time(0),
-            chosen: Vec::new(),
+        let start = |id| {
+            let mut config = Config::new(id, replicas, seed);
+            config.limits.cache_bytes_max = CACHE_BYTES_MAX;
+            Process::new(config, Vec::new())
         };
         Cluster {
             now: Time(0),
@@ -66,8 +68,35 @@ impl Cluster {
     }
 
     pub fn kill(&mut self, id: ReplicaId) {
-        self.alive.remove(&id);
+        self.disconnect(id);
         self.value_bytes = 0;
+    }
+
+    pub fn disconnect(&mut self, id: ReplicaId) -> Process {
+        self.alive.remove(&id).expect("it is alive")
+    }
+
+    pub fn connect(&mut self, mut process: Process) {
+        let (id, at) = (process.replica.config().replica, self.now.plus(MS));
+        for (other_id, other) in &mut self.alive {
+            other
+                .inputs
+                .entry(at)
+                .or_default()
+                .push(Input::LinkReady(id));
+            process
+                .inputs
+                .entry(at)
+                .or_default()
+                .push(Input::LinkReady(*other_id));
+        }
+        process.busy_until = at;
+        self.alive.insert(id, process);
+    }
+
+    pub fn commit_index(&self) -> Slot {
+        let all = self.alive.values().map(|it| it.replica.commit_index());
+        all.max().expect("some are alive")
     }
 
     /// Returns when a leader has begun to serve that was not deposed at once.
@@ -117,7 +146,7 @@ impl Cluster {
         let later = process.inputs.split_off(&now.plus(1));
         let due = std::mem::replace(&mut process.inputs, later).into_values();
         let has_load = self.value_bytes > 0 && replica.serves();
-        let load = has_load.then(|| Input::Entry(request(self.value_bytes).into()));
+        let load = has_load.then(|| Input::Entry(one_command(self.value_bytes).into()));
         for input in load.into_iter().chain(due.flatten()) {
             replica.step(now, input, &mut out);
         }
@@ -156,6 +185,26 @@ impl Cluster {
 }
 
 impl Process {
+    fn new(config: Config, records: Vec<Record>) -> Process {
+        let one = One::restarted(config, Incarnation::FOUNDING, |replay, out| {
+            for record in &records {
+                replay.record(record.clone(), out);
+            }
+        });
+        Process {
+            replica: one.replica,
+            inputs: BTreeMap::new(),
+            busy_until: Time(0),
+            synced_at: Time(0),
+            chosen: one.chosen.into_iter().map(|(_, value)| value).collect(),
+            records,
+        }
+    }
+
+    pub fn restarted(self) -> Process {
+        Process::new(self.replica.config().clone(), self.records)
+    }
+
     fn use_disk(&mut self, synced_at: Time, out: &mut Output) {
         if let Some((lsn, _)) = out.records.last() {
             self.synced_at = self.synced_at.max(synced_at);
@@ -164,6 +213,8 @@ impl Process {
                 .or_default()
                 .push(Input::Durable(*lsn));
         }
+        self.records
+            .extend(out.records.drain(..).map(|(_, record)| record));
         self.chosen
             .extend(out.chosen.drain(..).map(|(_, value)| value));
         for read in std::mem::take(&mut out.reads) {
@@ -171,5 +222,15 @@ impl Process {
             let values = self.chosen[from.0 as usize - 1..read.through.0 as usize].to_vec();
             out.send(read.to, Message::Chosen(Chosen { from, values }));
         }
+    }
+}
+
+fn one_command(bytes: usize) -> Request {
+    let mut commands = vec![0; bytes];
+    commands[..4].copy_from_slice(&(bytes as u32 - 4).to_le_bytes());
+    Request {
+        count: 1,
+        commands: commands.into(),
+        ..request(0)
     }
 }
