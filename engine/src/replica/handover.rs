@@ -46,7 +46,9 @@ impl Replica {
                         && self.preference.delay_ns() == 0
                         && self.disk_works(now, leader, *peer);
                     let held = leader.acknowledged_by(*peer).min(commit_index);
-                    let is_on_time = self.election.missed_at(*peer, &self.config) > Some(now);
+                    let missed_at = self.election.missed_at(*peer, &self.config);
+                    let is_on_time =
+                        missed_at.is_some_and(|at| now.since(at) < self.config.timers.heartbeat_ns);
                     (
                         is_on_time,
                         is_preferred,

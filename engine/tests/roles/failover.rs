@@ -7,7 +7,9 @@ use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
 
 use super::ballot;
-use super::one::{MS, One, chosen, config, fetch, heartbeat, prepare, promise, reject, to};
+use super::one::{
+    MS, One, chosen, config, fetch, heartbeat, leading, prepare, promise, reject, to,
+};
 use super::transfer::followed;
 
 /// A replica without any slots, and what it sends besides its promise when replica 3 stands with so many.
@@ -82,6 +84,27 @@ fn a_fetch_from_a_peer_that_is_gone_is_soon_repeated_elsewhere() {
     one.at(60)
         .receive(3, heartbeat(own, HeartbeatRole::Leaderless, 1));
     assert_eq!(one.tick(), [to(&[3], fetch(1, 1))]);
+}
+
+#[test]
+fn a_follower_too_turns_from_a_peer_that_is_gone_to_one_that_has_any_of_the_slots() {
+    let mut one = One::new(config(3));
+    one.receive(3, leading(ballot(2, 3), 3));
+    assert_eq!(one.receive(3, chosen(1, &["a"])), [to(&[3], fetch(2, 3))]);
+    one.step(Input::PeerGone(ReplicaId(3)));
+    one.at(60)
+        .receive(2, heartbeat(ballot(2, 3), HeartbeatRole::Follower, 2));
+    assert_eq!(one.tick(), [to(&[2], fetch(2, 3))]);
+}
+
+#[test]
+fn a_heartbeat_that_is_a_little_late_does_not_change_the_successor() {
+    let mut config = config(3);
+    config.preferred_leader = Some(ReplicaId(2));
+    let (mut one, own) = followed(config);
+    one.at(50)
+        .receive(3, heartbeat(own, HeartbeatRole::Follower, 1));
+    assert_eq!(one.replica.successor(Time(one.now), None), Ok(ReplicaId(2)));
 }
 
 #[test]
