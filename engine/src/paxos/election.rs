@@ -48,6 +48,8 @@ pub struct Election {
     heartbeat_at: Time,
     /// When to become a candidate, unless there is a reason not to.
     campaign_at: Time,
+    /// Nothing brings that forward to before this time.
+    retired_until: Time,
     /// There was a reason not to: when to look again, unless a peer reports earlier that it has lost its leader.
     look_again_at: Time,
     /// Peers whose processes are said to have ended, and that have not been heard since.
@@ -96,6 +98,7 @@ impl Election {
             heartbeat_sent_at: now,
             heartbeat_at: now,
             campaign_at,
+            retired_until: Time(0),
             look_again_at: now,
             gone: ReplicaSet::EMPTY,
             attempts: 0,
@@ -192,7 +195,7 @@ impl Election {
         self.gone.remove(ballot.replica);
         self.leader = Some((ballot, now));
         self.leader_is_excused = false;
-        self.attempts = 0;
+        (self.attempts, self.retired_until) = (0, Time(0));
         let jitter = self.random.below(config.timers.election_jitter_ns);
         let timeout_ns = self.round_trips.timeout_ns(ballot.replica, config);
         self.campaign_at = now.plus(timeout_ns).plus(jitter);
@@ -219,6 +222,7 @@ impl Election {
     pub fn retire(&mut self, now: Time, config: &Config) {
         let next_one_ns = 2 * self.round_trips.progress_ns(config);
         let until = now.plus(config.timers.election_timeout_ns.max(next_one_ns));
+        self.retired_until = until;
         self.defer_campaign(until, config);
     }
 

@@ -102,6 +102,7 @@ impl Election {
 
     /// This replica becomes a candidate soon after `from`, unless there is a reason not to.
     pub fn hasten_campaign(&mut self, from: Time, config: &Config) {
+        let from = from.max(self.retired_until);
         self.campaign_at = self.campaign_at.min(self.soon_after(from, config));
     }
 
