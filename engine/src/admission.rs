@@ -355,8 +355,7 @@ impl Admission {
             Entry::Open { token, .. } => return self.answer_open(*token, outcome),
             Entry::Readmit(_) | Entry::Change(_) | Entry::Lease { .. } => return None,
         };
-        match outcome {
-            ApplyOutcome::Executed(_) if self.redirection == Redirection::Complete => None,
+        let answer = match outcome {
             ApplyOutcome::Executed(frame) => self.route(session).map(|client| (client, frame)),
             ApplyOutcome::Closed => {
                 let client = self.detach(session)?;
@@ -372,7 +371,8 @@ impl Admission {
                 Some((client, ServerMessage::Refused(refused).encode()))
             }
             ApplyOutcome::Skipped | ApplyOutcome::Opened(_) | ApplyOutcome::Crowded => None,
-        }
+        };
+        answer.filter(|_| self.redirection != Redirection::Complete)
     }
 
     fn answer_open(&mut self, token: u64, outcome: ApplyOutcome) -> Option<(ClientId, Bytes)> {

@@ -13,7 +13,7 @@ use synod_engine::admission::{
 };
 use synod_engine::config::Limits;
 use synod_engine::entry::Entry;
-use synod_engine::ids::{ClientId, CommandNumber, Owner, SessionId, Slot, Time};
+use synod_engine::ids::{ClientId, CommandNumber, Owner, ReplicaId, SessionId, Slot, Time};
 use synod_engine::machine::LogMachine;
 use synod_engine::reply::Scratch;
 use synod_engine::sessions::{

@@ -47,3 +47,27 @@ fn a_connection_that_opens_sessions_without_end_is_remembered_for_those_that_exi
     }
     assert_eq!(fixture.sessions.len(), SESSIONS_MAX);
 }
+
+/// The news that a session is closed would overtake the last replies of the new leader.
+#[test]
+fn a_former_leader_says_nothing_of_what_it_applies_until_it_leads_again() {
+    for (leaders, answers) in [([2, 2, 2], false), ([2, 2, 1], true)] {
+        let mut fixture = Fixture::new();
+        fixture.admit(1, 1);
+        for (second, leader) in (0..).zip(leaders) {
+            let now = Time(second * 1_000_000_000);
+            (fixture.admission).note_leader(now, Some(ReplicaId(leader)), ReplicaId(1));
+        }
+        let session = fixture.session;
+        for (entry, outcome) in [
+            (
+                request(session, 1, 1, 1).into(),
+                ApplyOutcome::Executed(Bytes::new()),
+            ),
+            (Entry::Close { session, token: 0 }, ApplyOutcome::Closed),
+        ] {
+            assert_eq!(fixture.admission.answer(&entry, outcome).is_some(), answers);
+        }
+        assert_eq!(fixture.admission.route(session), None);
+    }
+}
