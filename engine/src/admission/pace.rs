@@ -14,8 +14,8 @@ const RETRY_US_MAX: u32 = 500_000;
 const RETRY_US_UNKNOWN: u32 = 20_000;
 /// Minimum time over which the rate is measured.
 const MEASURE_NS: u64 = 10_000_000;
-/// The rate while nothing has drained for a long time. It says nothing about the time after that.
-const STALLED_RATE: u64 = 1;
+/// While nothing drains, the retry delay is at least this fraction of the time for which that has been so.
+const STALL_SHARE: u64 = 4;
 /// The limit of the path is this many times higher for a session that has not had its share of it.
 const SHARE_PATH_FACTOR: usize = 3;
 /// While a session is kept out, it may exceed the limit of the path by one byte for so many that leave the intake.
@@ -83,15 +83,11 @@ impl Pace {
             // What has come since then was taken in at once, so that its rate is that of the load.
             self.measured_at = now;
             self.measured_drained = self.drained;
-            if self.rate == STALLED_RATE {
-                self.rate = 0;
-            }
-        } else if elapsed >= MEASURE_NS {
+        } else if elapsed >= MEASURE_NS && drained > 0 {
+            // A stall is a single measurement, because it says little about the time after it.
             let bytes = u128::from(self.drained - self.measured_drained);
             let rate = bytes * 1_000_000_000 / u128::from(elapsed);
-            let rate = self.rate / 2 + u64::try_from(rate).unwrap_or(u64::MAX) / 2;
-            // A stall must not make the rate unknown, which would call everybody back sooner.
-            self.rate = rate.max(self.rate.min(STALLED_RATE));
+            self.rate = self.rate / 2 + u64::try_from(rate).unwrap_or(u64::MAX) / 2;
             self.measured_at = now;
             self.measured_drained = self.drained;
         }
@@ -193,8 +189,10 @@ impl Pace {
 
     /// How long it takes to drain these bytes of refused requests.
     pub fn drained_after_us(&self, expected: &mut u64) -> u32 {
+        let stall_us = self.now.since(self.measured_at) / 1_000 / STALL_SHARE;
+        let least_us = stall_us.clamp(RETRY_US_MIN.into(), RETRY_US_MAX.into()) as u32;
         if self.rate == 0 {
-            return RETRY_US_UNKNOWN;
+            return RETRY_US_UNKNOWN.max(least_us);
         }
         let us = u128::from(*expected) * 1_000_000 / u128::from(self.rate);
         let us = u32::try_from(us).unwrap_or(RETRY_US_MAX);
@@ -202,7 +200,7 @@ impl Pace {
             // Delays are capped, so the backlog must be capped as well: clients never wait longer than this.
             *expected = self.rate.div_ceil(1_000_000 / u64::from(RETRY_US_MAX));
         }
-        us.clamp(RETRY_US_MIN, RETRY_US_MAX)
+        us.clamp(least_us, RETRY_US_MAX)
     }
 }
 
@@ -245,23 +243,28 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_not_called_back_sooner_because_a_stall_goes_on() {
+    fn clients_are_sent_away_for_longer_as_a_stall_goes_on_but_only_for_a_part_of_it() {
         let mut pace = running();
         let mut before = 0;
-        for ms in 201..2_000 {
+        for ms in 201..3_000 {
             pace.turn(Time(ms * MS), 800_000);
             let hint = pace.drained_after_us(&mut 10_000);
             assert!(hint >= before, "{hint} after {before} at {ms} ms");
+            // When it ends, they would leave the leader idle for longer than it has lasted.
+            assert!(
+                u64::from(hint) <= 15_000.max((ms - 200) * 250),
+                "{hint} at {ms} ms"
+            );
             before = hint;
         }
         assert_eq!(before, RETRY_US_MAX);
         let mut emptied = pace.clone();
         for ns in 0..2 {
-            emptied.turn(Time(1_999 * MS + ns), 0);
+            emptied.turn(Time(2_999 * MS + ns), 0);
         }
-        assert_eq!(emptied.drained_after_us(&mut 10_000), RETRY_US_UNKNOWN);
+        assert!(emptied.drained_after_us(&mut 10_000) <= RETRY_US_UNKNOWN);
         for ms in 0..50 {
-            pace.turn(Time((2_000 + ms) * MS), 800_000 - ms as usize * 1_000);
+            pace.turn(Time((3_000 + ms) * MS), 800_000 - ms as usize * 1_000);
         }
         assert!(pace.drained_after_us(&mut 10_000) < 15_000);
     }
