@@ -1,5 +1,7 @@
 //! How many commands a session may have under way.
 
+use crate::turns::SESSION_TURN_BYTES;
+
 /// The capacity grows by one for every this many answered commands. If it grew faster, many commands would be refused as busy, and
 /// would have to wait twice.
 const ANSWERS_PER_GROWTH: u64 = 16;
@@ -11,18 +13,21 @@ pub struct Allowance {
     pub capacity: u64,
     /// How many may be sent: the capacity, or less after silence.
     pub sendable: u64,
+    /// Long commands that were answered and have not made the capacity grow yet.
+    long_answers: u64,
 }
 
 impl Allowance {
     pub const UNLIMITED: Allowance = Allowance {
         capacity: u64::MAX,
         sendable: u64::MAX,
+        long_answers: 0,
     };
 
     /// The leader has `accepted` so many commands and refused the next one. To send more would only get them refused again.
     pub fn on_busy(&mut self, accepted: u64) {
         self.capacity = accepted.max(1);
-        self.sendable = self.capacity;
+        (self.sendable, self.long_answers) = (self.capacity, 0);
     }
 
     /// Nothing has come back for the commands that were `sent`. If there were none, they are not the cause.
@@ -32,8 +37,15 @@ impl Allowance {
         }
     }
 
-    pub fn on_answered(&mut self, count: u64) {
-        let growth = count / ANSWERS_PER_GROWTH + 1;
+    /// A reply has come for `count` commands, which had `bytes` together.
+    pub fn on_answered(&mut self, count: u64, bytes: usize) {
+        let mut growth = count / ANSWERS_PER_GROWTH + 1;
+        // Each long command has a reply of its own. The capacity would double in a round trip, and half of all bytes would be refused.
+        if bytes as u64 > count * SESSION_TURN_BYTES as u64 {
+            let answers = self.long_answers + count;
+            let needed = self.capacity.min(ANSWERS_PER_GROWTH);
+            (growth, self.long_answers) = (answers / needed, answers % needed);
+        }
         self.capacity = self.capacity.saturating_add(growth);
         // Up to the capacity, it doubles with each round trip.
         self.sendable = self.sendable.saturating_add(count).min(self.capacity);
@@ -52,9 +64,19 @@ mod tests {
         allowance.on_silence(800);
         let round_trips = [(); 5].map(|()| {
             let sent = allowance.sendable;
-            allowance.on_answered(sent);
+            allowance.on_answered(sent, 0);
             sent
         });
         assert_eq!(round_trips, [400, 800, 1_600, 1_778, 1_890]);
+    }
+
+    #[test]
+    fn replies_to_single_commands_double_it_only_if_those_are_short() {
+        for (capacity, bytes, expected) in [(32, 128, 64), (32, 1 << 18, 34), (3, 1 << 18, 4)] {
+            let mut allowance = Allowance::UNLIMITED;
+            allowance.on_busy(capacity);
+            (0..capacity).for_each(|_| allowance.on_answered(1, bytes));
+            assert_eq!(allowance.capacity, expected);
+        }
     }
 }

@@ -80,11 +80,13 @@ impl Session {
 
     fn acknowledge(&mut self, now: Time, end: CommandNumber, count: u64) {
         self.runs.note_answer(now);
+        let bytes_before = self.runs.bytes();
         self.runs.acknowledge(end);
         self.cursor = self.cursor.max(end);
         // Until then, refusals may come that the resend has made up for.
         self.resent_from.take_if(|from| *from < end);
-        self.allowance.on_answered(count);
+        self.allowance
+            .on_answered(count, bytes_before - self.runs.bytes());
         if self.probing || now.since(self.waiting_since) >= self.config.retry_after_ns {
             self.slow_until = now.plus(self.config.retry_after_ns);
         }
