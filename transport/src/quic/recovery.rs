@@ -157,7 +157,7 @@ impl Recovery {
         if self.in_flight_bytes + bytes > window || self.is_full() {
             return false;
         }
-        let round_trip = self.round_trip.smoothed();
+        let round_trip = self.round_trip.usual();
         let burst = match self.congestion.is_congested(now) {
             true => Burst::SHORT,
             false => Burst::LONG,

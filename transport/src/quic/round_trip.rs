@@ -6,6 +6,8 @@ use synod_engine::ids::Time;
 const GRANULARITY_NS: u64 = 1_000_000;
 /// Anything longer is a pause of this process. It would keep a dead connection for three times as long as the pause.
 const MEASURED_NS_MAX: u64 = 10_000_000_000;
+/// No measurement counts as more than so many times the usual round trip. A path that has become slow shows that again and again.
+const CREDIBLE_TIMES: u64 = 8;
 /// A route may become longer, so the shortest round trip is forgotten after this time, as in the TCP of Linux. It takes some measurements
 /// as well, since a single one may contain a pause.
 const PERIOD_NS: u64 = 300_000_000_000;
@@ -16,6 +18,9 @@ pub struct RoundTrip {
     latest: u64,
     smoothed: u64,
     variation: u64,
+    usual: u64,
+    /// When a measurement was last too long to be credible.
+    doubted_at: Time,
     min: u64,
     is_measured: bool,
     /// The shortest of the current period without the other side's delay, and the number of its measurements.
@@ -30,6 +35,8 @@ impl RoundTrip {
         RoundTrip {
             latest: round_trip_ns,
             smoothed: round_trip_ns,
+            usual: round_trip_ns,
+            doubted_at: Time(0),
             variation: round_trip_ns / 2,
             min: round_trip_ns,
             is_measured: false,
@@ -59,6 +66,14 @@ impl RoundTrip {
         };
         self.variation = (3 * self.variation + self.smoothed.abs_diff(adjusted)) / 4;
         self.smoothed = (7 * self.smoothed + adjusted) / 8;
+        // All that was in flight then has met the same pause.
+        if now.since(self.doubted_at) >= latest {
+            let credible = adjusted.min(CREDIBLE_TIMES * self.usual + GRANULARITY_NS);
+            self.usual = (7 * self.usual + credible) / 8;
+            if credible < adjusted {
+                self.doubted_at = now;
+            }
+        }
     }
 
     /// The path seems to have room, so a round trip that has long been longer is not due to a queue.
@@ -74,6 +89,12 @@ impl RoundTrip {
 
     pub fn smoothed(&self) -> u64 {
         self.smoothed
+    }
+
+    /// The same, but hardly moved by a pause of either side. After one of 300 ms, the smoothed round trip of a data centre is hundreds of
+    /// times too long. Packets that were spread over it would bring few measurements to correct it.
+    pub fn usual(&self) -> u64 {
+        self.usual
     }
 
     pub fn min(&self) -> u64 {

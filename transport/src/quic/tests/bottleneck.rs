@@ -187,6 +187,11 @@ impl Bottleneck {
         }
     }
 
+    /// The machines stand still, and then find what has arrived.
+    pub fn freeze(&mut self, ms: u64) {
+        self.now = self.now.plus(ms * MS);
+    }
+
     pub fn run(&mut self, ms: u64) {
         (0..ms * MS / self.step_ns()).for_each(|_| self.step());
     }

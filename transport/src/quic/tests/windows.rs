@@ -92,6 +92,22 @@ fn a_short_path_is_used_again_soon_after_an_outage() {
     }
 }
 
+/// That time is measured as a round trip.
+#[test]
+fn a_path_is_used_again_soon_after_the_machines_have_stood_still() {
+    let deep = Link {
+        queue_ns: 2 * MS,
+        ..SWITCH
+    };
+    for frozen_ms in [50, 300, 2_000] {
+        let mut bottleneck = Bottleneck::new(deep, 1);
+        bottleneck.saturate(40);
+        bottleneck.freeze(frozen_ms);
+        let outcome = bottleneck.saturate(20);
+        assert!(outcome.used > 0.9, "{frozen_ms} ms: {outcome:?}");
+    }
+}
+
 #[test]
 fn a_pause_does_not_make_a_sender_forget_what_the_path_takes() {
     let queue_ns = 2 * MS;
