@@ -100,6 +100,8 @@ impl Fragmentation {
         let added = (self.losses.gaps - before.gaps) * u64::from(PACKET_BYTES_MAX);
         let is_short = quic.round_trip_min().is_some_and(|it| it < ROUND_TRIP_MIN);
         if self.is_on {
+            // An outage is a single gap, in a time in which little is sent.
+            let added = added.saturating_sub(PACKET_BYTES_MAX.into());
             let lost = added.min(self.losses.bytes - before.bytes);
             let is_lossy = 100 * lost > LOST_PERCENT_MAX * sent;
             if is_lossy || !is_short || !quic.is_outgrowing() {

@@ -94,6 +94,23 @@ fn a_buffer_that_overflows_now_and_then_does_not_end_them() {
 }
 
 #[test]
+fn a_single_outage_does_not_end_them() {
+    for outage_ms in [100, 200, 700] {
+        let mut world = linked(1_472, Limits::default());
+        assert!(stream(&mut world, HEAVY, SECOND) > 0);
+        world.path.lost_percent = 100;
+        stream(&mut world, HEAVY, millis(20));
+        world.run(millis(outage_ms), false);
+        world.path.lost_percent = 0;
+        stream(&mut world, HEAVY, millis(600));
+        assert!(
+            stream(&mut world, HEAVY, millis(100)) > 0,
+            "after {outage_ms} ms"
+        );
+    }
+}
+
+#[test]
 fn they_are_not_tried_on_a_path_that_reorders() {
     let mut world = linked(1_472, Limits::default());
     world.path.jitter = Duration::from_micros(200);
