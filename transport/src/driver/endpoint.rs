@@ -191,6 +191,7 @@ impl Endpoint {
 
     /// Takes in datagrams.
     pub fn receive(&mut self, mut received: Received) {
+        let train_bytes = received.bytes.len();
         while let Some(packet) = self.next_packet(&mut received) {
             match self.connections.receive(self.now, &received, packet) {
                 Came::For(at) if self.current == Some(at) => self.continue_burst(at),
@@ -207,6 +208,7 @@ impl Endpoint {
                 Came::Nothing => {}
             }
         }
+        self.end_train(train_bytes);
     }
 
     /// The next datagram that is no fragment, or the next packet that fragments complete.

@@ -24,7 +24,9 @@ use crate::socket_counters::{SocketCounters, packets_in};
 
 /// The maximum size of datagrams that the kernel combines when they are received.
 pub const TRAIN_BYTES_MAX: usize = 64 * 1024;
-/// The number of such trains received with one system call.
+/// From this size on, a train costs more for its bytes than for its system call.
+pub const LONG_TRAIN_BYTES: usize = TRAIN_BYTES_MAX / 2;
+/// The number of trains received with one system call.
 pub const TRAINS: usize = 16;
 /// A datagram, and a call that receives, count as at least so many bytes towards a limit. Empty ones take time as well.
 const DATAGRAM_BYTES_MIN: usize = 1_200;

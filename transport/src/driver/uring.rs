@@ -22,13 +22,13 @@ use io_uring::{IoUring, cqueue, opcode, squeue};
 use super::ancillary::{CONTROL_BYTES, Envelope};
 use super::batch::{BATCH_MAX, Batch, Sent};
 use super::received::Received;
-use super::socket::{EVENTS, TRAIN_BYTES_MAX, TRAINS};
+use super::socket::{EVENTS, LONG_TRAIN_BYTES, TRAIN_BYTES_MAX, TRAINS};
 
 const NAME_BYTES: usize = size_of::<libc::sockaddr_in6>().next_multiple_of(8);
 /// What precedes a train in its buffer: four lengths and flags, the address, and the control messages.
 const HEAD_BYTES: usize = 16 + NAME_BYTES + CONTROL_BYTES;
-/// A train of this size takes its buffer along. Shorter ones are copied, so that they don't keep much more than they need.
-const TAKES_BUFFER_BYTES: usize = TRAIN_BYTES_MAX / 2;
+/// While long trains arrive, the kernel has only so many buffers. It uses them in turn, and more would leave the caches before their turn.
+pub const LONG_TRAINS: usize = 4;
 /// After this time the kernel is asked again to end the request that receives.
 const CANCEL_WAIT: Duration = Duration::from_millis(10);
 
@@ -284,6 +284,9 @@ struct Buffers {
     /// From a [`Box`]. The kernel reads it at any time.
     queue: *mut Queue,
     tail: u16,
+    /// Those that the kernel does not have, and after how many more short trains it gets them.
+    withheld: Vec<u16>,
+    withheld_for: usize,
 }
 
 #[repr(C, align(65536))]
@@ -296,6 +299,8 @@ impl Buffers {
             // SAFETY: it consists of integers.
             queue: Box::into_raw(Box::new(unsafe { std::mem::zeroed() })),
             tail: 0,
+            withheld: Vec::new(),
+            withheld_for: 0,
         };
         (0..TRAINS as u16).for_each(|number| buffers.provide(number));
         let (queue, entries) = (buffers.queue as u64, TRAINS as u16);
@@ -308,7 +313,7 @@ impl Buffers {
         BytesMut::with_capacity(HEAD_BYTES + TRAIN_BYTES_MAX)
     }
 
-    /// The train in a buffer. The kernel gets the buffer back, or another one.
+    /// The train in a buffer. A long one takes the memory along.
     ///
     /// # Safety
     /// The kernel must have given up this buffer, and have received this many bytes into it.
@@ -326,7 +331,8 @@ impl Buffers {
         let envelope = message.and_then(|it| Envelope::decode(it.name_data(), it.control_data()));
         let received = envelope.map(|envelope| {
             let contents = &buffer[HEAD_BYTES..];
-            envelope.around(match contents.len() < TAKES_BUFFER_BYTES {
+            // A short train is copied, so that it does not keep much more than it needs.
+            envelope.around(match contents.len() < LONG_TRAIN_BYTES {
                 true => BytesMut::from(contents),
                 false => {
                     let mut whole = std::mem::replace(buffer, Buffers::empty());
@@ -335,8 +341,26 @@ impl Buffers {
                 }
             })
         });
-        self.provide(number);
+        self.give_back(number, bytes >= HEAD_BYTES + LONG_TRAIN_BYTES);
         received
+    }
+
+    fn give_back(&mut self, number: u16, was_long: bool) {
+        self.withheld.push(number);
+        self.withheld_for = match was_long {
+            true => TRAINS,
+            false => self.withheld_for.saturating_sub(1),
+        };
+        let withheld_max = if self.withheld_for > 0 {
+            TRAINS - LONG_TRAINS
+        } else {
+            0
+        };
+        while self.withheld.len() > withheld_max
+            && let Some(number) = self.withheld.pop()
+        {
+            self.provide(number);
+        }
     }
 
     fn provide(&mut self, number: u16) {

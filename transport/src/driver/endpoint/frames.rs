@@ -16,6 +16,7 @@ use crate::driver::client::ClientStream;
 use crate::driver::connections::Stage;
 use crate::driver::end::End;
 use crate::driver::peer::PeerStreams;
+use crate::driver::socket::LONG_TRAIN_BYTES;
 use crate::invitation;
 use crate::link_report::LinkReport;
 use crate::metrics;
@@ -40,6 +41,14 @@ impl Endpoint {
     pub(super) fn continue_burst(&mut self, at: usize) {
         self.burst_packets += 1;
         if self.burst_packets.is_multiple_of(READY_CHUNKS_MAX) {
+            self.drive(at);
+        }
+    }
+
+    /// A long train is read while it is in the caches, which also frees its buffer for the next one.
+    pub(super) fn end_train(&mut self, bytes: usize) {
+        if let Some(at) = self.current.filter(|_| bytes >= LONG_TRAIN_BYTES) {
+            self.burst_packets = 0;
             self.drive(at);
         }
     }

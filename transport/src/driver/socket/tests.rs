@@ -7,6 +7,7 @@ use rustix::event::{EventfdFlags, eventfd};
 
 use super::*;
 use crate::driver::batch::BATCH_MAX;
+use crate::driver::uring::LONG_TRAINS;
 use crate::metrics;
 use crate::seccomp::fail_calls;
 
@@ -127,6 +128,26 @@ fn trains_end_if_one_is_refused_whose_datagrams_can_leave_alone() {
         send(&mut socket, train, &[0; 1_000]);
         assert_eq!(socket.packets_max(), 1);
     });
+}
+
+#[test]
+fn a_ring_takes_few_trains_at_once_only_while_long_ones_arrive() {
+    let (sender, mut receiver) = (listener(), plain("127.0.0.1:0"));
+    if let Err(error) = receiver.use_ring() {
+        return eprintln!("not tested with io_uring: {error}");
+    }
+    for (bytes, takes_few) in [(LONG_TRAIN_BYTES, true), (1, false)] {
+        let to = address(&receiver);
+        let send = |bytes| sender.send_to(&vec![0; bytes], to).expect("there is room");
+        (0..TRAINS).for_each(|_| _ = arrivals(&mut receiver, send(bytes)));
+        (0..TRAINS).for_each(|_| _ = send(1));
+        let mut at_once = 0;
+        receiver
+            .receive_once(|_| at_once += 1)
+            .expect("it is sound");
+        assert_eq!(at_once <= LONG_TRAINS, takes_few, "{at_once}");
+        arrivals(&mut receiver, TRAINS - at_once);
+    }
 }
 
 /// Short and long ones, and many times as many as there are buffers.
