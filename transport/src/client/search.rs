@@ -176,8 +176,11 @@ impl Search {
             return sought;
         }
         let may_answer = |each: &ReplicaId| !self.failed.contains(*each);
-        let others = self.up.iter().filter(|each| self.former != Some(*each));
-        let mut next = others.chain(self.up.iter()).chain(self.in_turn());
+        let others = || self.up.iter().filter(|each| self.former != Some(*each));
+        // A connection that is only doubted may turn out to be alive.
+        let doubted = others().filter(|each| !may_answer(each));
+        doubted.for_each(|each| sought.insert(each));
+        let mut next = others().chain(self.up.iter()).chain(self.in_turn());
         while sought.iter().filter(may_answer).count() < SEARCHED {
             let Some(next) = next.find(may_answer) else {
                 // Any of the others may be back.

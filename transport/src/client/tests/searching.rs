@@ -93,6 +93,14 @@ fn another_replica_is_called_as_soon_as_the_leaders_port_refuses_a_packet() {
 }
 
 #[test]
+fn a_report_about_the_port_of_a_follower_does_not_close_its_connection() {
+    let clients = connected_to_two();
+    clients.hear(Ballot::ZERO, REPLICA);
+    clients.doubt(ReplicaId(2));
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(3));
+}
+
+#[test]
 fn a_session_with_a_backlog_leaves_the_others_their_turns_in_a_full_queue() {
     let (clients, now) = (connected_to_two(), Time(0));
     clients.hear(Ballot::ZERO, REPLICA);
