@@ -31,8 +31,9 @@ pub struct Route {
 }
 
 /// The current route to an address, if there is one.
-pub fn route_to(to: SocketAddr) -> Option<Route> {
-    let to = SocketAddr::new(to.ip().to_canonical(), to.port());
+pub fn route_to(mut to: SocketAddr) -> Option<Route> {
+    // This keeps the interface of a link-local address, without which it has no route.
+    to.set_ip(to.ip().to_canonical());
     (!to.ip().is_unspecified())
         .then(|| look_up(to).ok())
         .flatten()
