@@ -124,6 +124,16 @@ impl HandshakeError {
         }
     }
 
+    /// The one that says most about a replica, among the failures at all addresses of its name. Each comes with whether the replica has
+    /// answered there before.
+    pub fn most_telling(failures: Vec<(HandshakeError, bool)>) -> HandshakeError {
+        let best = failures.into_iter().max_by_key(|(error, was_reached)| {
+            let is_absent = matches!(error, HandshakeError::Absent | HandshakeError::Dial(_));
+            (*was_reached, !is_absent, !error.is_silence())
+        });
+        best.expect("a lookup finds at least one address").0
+    }
+
     /// Whether the caller itself ended the connection before its Hello, without a complaint. It has been successful with
     /// another one, or will try again.
     pub fn is_withdrawn(&self) -> bool {

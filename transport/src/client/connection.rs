@@ -215,8 +215,15 @@ impl Dialler {
 
     /// Tries every address that its name has.
     async fn dial_each(&mut self) -> Result<Calling, HandshakeError> {
-        let mut failed = None;
-        let addresses = self.lookup.addresses().await?;
+        let mut failures = Vec::new();
+        let mut addresses = self.lookup.addresses().await?;
+        // Whoever searches for all others does not wait behind them.
+        let _turn = match self.is_told() {
+            true => Some(self.orders.turn_for_handshake(self.replica).await),
+            false => None,
+        };
+        let reached = self.orders.reached(self.replica);
+        addresses.sort_by_key(|address| Some(*address) != reached);
         for address in addresses {
             let dialled = self.dial_at(address).await;
             self.set_answering(false);
@@ -224,22 +231,17 @@ impl Dialler {
                 .doubt(matches!(dialled, Err(HandshakeError::Absent)));
             match dialled {
                 Ok(connection) => {
-                    self.lookup.reached(address);
+                    self.orders.note_reached(self.replica, address);
                     self.other = None;
                     return Ok(connection);
                 }
-                Err(error) => failed = Some(error),
+                Err(error) => failures.push((error, Some(address) == reached)),
             }
         }
-        Err(failed.expect("a lookup finds at least one address"))
+        Err(HandshakeError::most_telling(failures))
     }
 
     async fn dial_at(&self, address: SocketAddr) -> Result<Calling, HandshakeError> {
-        // Whoever searches for all others does not wait behind them.
-        let _turn = match self.is_told() {
-            true => Some(self.orders.turn_for_handshake(self.replica).await),
-            false => None,
-        };
         let mut from_other_port = self.persistence.leaves_port();
         // Otherwise no ticket would be left when the replica returns.
         if self.persistence.is_doubtful() {

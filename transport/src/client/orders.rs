@@ -29,6 +29,8 @@ pub struct Orders {
     pub siblings: Siblings,
     /// Each replica has its own, so that one that is silent keeps nobody from the others.
     handshakes: Mutex<HashMap<ReplicaId, Arc<Semaphore>>>,
+    /// Where each has last answered. Otherwise every connection would wait out the dead addresses of a name by itself.
+    reached: Mutex<HashMap<ReplicaId, SocketAddr>>,
 }
 
 #[derive(Default)]
@@ -88,6 +90,16 @@ impl Orders {
             Arc::clone(all.entry(replica).or_insert_with(new))
         };
         places.acquire_owned().await.expect("nobody closes it")
+    }
+
+    pub fn reached(&self, replica: ReplicaId) -> Option<SocketAddr> {
+        let all = self.reached.lock().expect("no holder of orders panics");
+        all.get(&replica).copied()
+    }
+
+    pub fn note_reached(&self, replica: ReplicaId, address: SocketAddr) {
+        let mut all = self.reached.lock().expect("no holder of orders panics");
+        all.insert(replica, address);
     }
 
     pub fn call(self: &Arc<Orders>, to: Callee) -> Calling {

@@ -20,8 +20,8 @@ pub struct Dialler {
     is_named: bool,
     /// The address that answered last. It is tried first.
     reached: Option<SocketAddr>,
-    /// The index of the address that is being tried.
-    at: usize,
+    /// How many calls have gone to these addresses in this round. They take turns, since any of them may be dead.
+    tried: usize,
     /// The connections of this round that wait for an answer.
     calls: Vec<usize>,
     /// Those of rounds that have failed, each until its own time is up. Its answer may be on its way, or it has another address.
@@ -42,7 +42,7 @@ impl Dialler {
             is_named: address.is_none(),
             addresses: address.into_iter().collect(),
             reached: None,
-            at: 0,
+            tried: 0,
             calls: Vec::new(),
             earlier_calls: Vec::new(),
             next: Some(now),
@@ -68,13 +68,15 @@ impl Dialler {
         addresses
             .sort_by_key(|address| self.reached.is_none_or(|reached| !same(reached, *address)));
         self.addresses = addresses;
-        self.at = 0;
+        self.tried = 0;
     }
 
     /// The address to call now, if an attempt is due.
-    pub fn due(&self, now: Instant) -> Option<SocketAddr> {
-        let is_due = self.next.is_some_and(|next| next <= now);
-        is_due.then(|| self.addresses.get(self.at).copied())?
+    pub fn take_due(&mut self, now: Instant) -> Option<SocketAddr> {
+        self.next.filter(|next| *next <= now)?;
+        let at = self.tried.checked_rem(self.addresses.len())?;
+        self.tried += 1;
+        Some(self.addresses[at])
     }
 
     /// The peer has invited a call. Returns whether to make one, beside those that are due anyway.
@@ -124,17 +126,16 @@ impl Dialler {
     pub fn succeeded(&mut self, address: SocketAddr) {
         self.reached = Some(address);
         // If the link breaks, a new round begins, with this address.
-        self.at = self.addresses.len();
+        self.tried = self.addresses.len();
         self.backoff.reset();
     }
 
     /// The peer was not reached, or its connection broke. The next address follows at once, and after the last one there
     /// is a pause.
     pub fn rest(&mut self, now: Instant, delay_max: Duration) {
-        self.at += 1;
         let mut delay = Duration::ZERO;
-        if self.at >= self.addresses.len() {
-            self.at = 0;
+        if !(1..self.addresses.len()).contains(&self.tried) {
+            self.tried = 0;
             if self.is_named {
                 self.addresses.clear();
             }
@@ -159,12 +160,13 @@ mod tests {
         let addresses = [1, 2, 3].map(|host| SocketAddr::from(([10, 0, 0, host], 7_000)));
         let mut dialler = Dialler::new(1, second, None, now);
         dialler.set_addresses(addresses.into());
+        dialler.take_due(now);
         dialler.rest(now, second);
         dialler.answered(0);
         dialler.succeeded(addresses[1]);
         dialler.rest(now, second);
         assert!(dialler.needs_address(now + second));
         dialler.set_addresses(addresses.into());
-        assert_eq!(dialler.due(now + second), Some(addresses[1]));
+        assert_eq!(dialler.take_due(now + second), Some(addresses[1]));
     }
 }

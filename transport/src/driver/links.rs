@@ -18,9 +18,11 @@ pub struct Link {
     pub up: Option<usize>,
     /// `None` if the peer initiates its connections to this replica.
     pub dialler: Option<Dialler>,
-    /// Where such a peer is, if that is known, and when it is invited unless the link is up.
-    pub expected_from: Option<SocketAddr>,
+    /// Where such a peer may be, and when it is invited unless the link is up.
+    pub expected_from: Vec<SocketAddr>,
     pub invite_at: Instant,
+    /// The number of invitations so far, which go to those addresses in turn.
+    pub invitations: usize,
     pub history: LinkHistory,
     pub log: RateLimitedLog,
 }
@@ -28,8 +30,10 @@ pub struct Link {
 impl Link {
     /// When and where the next invitation is due.
     pub fn invitation(&self) -> Option<(Instant, SocketAddr)> {
-        let address = self.expected_from.filter(|_| self.up.is_none())?;
-        Some((self.invite_at, address))
+        let at = self.invitations.checked_rem(self.expected_from.len())?;
+        self.up
+            .is_none()
+            .then(|| (self.invite_at, self.expected_from[at]))
     }
 }
 
@@ -60,7 +64,8 @@ impl Links {
                 peer,
                 up: None,
                 dialler: dials.then(|| Dialler::new(seed, timeout, address, now)),
-                expected_from: address.filter(|_| !dials),
+                expected_from: Vec::from_iter(address.filter(|_| !dials)),
+                invitations: 0,
                 invite_at: now + invitation::first_delay(timeout),
                 history: LinkHistory::new(peer, Arc::clone(counters)),
                 log: RateLimitedLog::default(),

@@ -73,16 +73,18 @@ impl Mesh {
     /// the link is down.
     pub async fn keep_expecting(self: Arc<Mesh>, peer: ReplicaId, mut lookup: Lookup) {
         let link = self.link(peer).expect("every peer has a link");
-        let mut expected_from = None;
+        let mut expected_from = Vec::new();
         loop {
             if let Ok(addresses) = lookup.addresses().await {
                 self.limiter.expect_address(peer, addresses[0]);
-                expected_from = Some(addresses[0]);
+                expected_from = addresses;
             }
             let looked_up_at = Instant::now();
             while looked_up_at.elapsed() < EXPECT_AGAIN {
                 tokio::time::sleep(invitation::interval(self.local.timeout)).await;
-                if let Some(address) = expected_from.filter(|_| !link.is_up()) {
+                if let Some(address) = expected_from.first().copied().filter(|_| !link.is_up()) {
+                    expected_from.rotate_left(1);
+                    self.limiter.expect_address(peer, address);
                     self.invite(peer, address).await;
                 }
             }
@@ -105,17 +107,17 @@ impl Mesh {
         peer: ReplicaId,
         lookup: &mut Lookup,
     ) -> Result<PeerConnection, HandshakeError> {
-        let mut failed = None;
+        let mut failures = Vec::new();
         for address in lookup.addresses().await? {
             match self.dial_at(peer, address).await {
                 Ok(connection) => {
                     lookup.reached(address);
                     return Ok(connection);
                 }
-                Err(error) => failed = Some(error),
+                Err(error) => failures.push((error, false)),
             }
         }
-        Err(failed.expect("a lookup finds at least one address"))
+        Err(HandshakeError::most_telling(failures))
     }
 
     async fn dial_at(

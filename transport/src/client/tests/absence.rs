@@ -7,6 +7,7 @@ use synod_engine::ids::{Ballot, ReplicaId};
 use tokio::sync::mpsc;
 
 use super::{CLUSTER, REPLICA, address, identities, search};
+use crate::address::Address;
 use crate::client::connection::Dialler;
 use crate::client::connections::local;
 use crate::client::dialling::Dialling;
@@ -31,6 +32,12 @@ struct Process {
 
 impl Process {
     fn new(clients: usize) -> Process {
+        Process::calling(clients, &address(1).into())
+    }
+
+    /// Any name has two addresses.
+    fn calling(clients: usize, replica: &Address) -> Process {
+        let resolver = Resolver::new(|_, _| Ok(vec![address(7), address(1)]));
         let orders = Arc::new(Orders::default());
         let [_, identity] = identities();
         let dialling = Dialling::new(&identity).expect("TLS");
@@ -41,7 +48,7 @@ impl Process {
                 orders: Arc::clone(&orders),
                 held: mpsc::channel(1).0,
                 dialling: dialling.clone(),
-                lookup: Lookup::new(address(1).into(), Family::V4, Resolver::default()),
+                lookup: Lookup::new(replica.clone(), Family::V4, resolver.clone()),
                 listed: None,
                 failing_since: None,
                 other: None,
@@ -69,6 +76,17 @@ impl Process {
         let mut taken = Waiting::default();
         self.orders.take(&mut taken);
         taken.calls
+    }
+
+    /// Waits for at least one call.
+    async fn next_calls(&self) -> Vec<Call> {
+        loop {
+            let calls = self.calls().await;
+            if !calls.is_empty() {
+                return calls;
+            }
+            self.orders.news.notified().await;
+        }
     }
 
     /// Answers calls until this client has made so many. Nothing listens at the port, except that the last client was
@@ -211,4 +229,38 @@ async fn many_connections_of_a_process_take_turns() {
     }
     let calls = process.calls().await;
     assert_eq!(calls.iter().map(is_searching).collect::<Vec<_>>(), [true]);
+}
+
+#[tokio::test]
+async fn connections_begin_with_the_address_at_which_another_one_has_succeeded() {
+    let name = "replica.test:7000".parse().expect("a name");
+    let mut process = Process::calling(2 * HANDSHAKES_MAX, &name);
+    let mut in_vain = 0;
+    while process._up.len() < process.clients.len() {
+        for call in process.next_calls().await {
+            if call.to.address == address(1) {
+                let _ = call.answered.send(Ok(()));
+                process._up.push(Box::new(call.ended));
+            } else {
+                let _ = call.answered.send(Err(HandshakeError::TimedOut(DOUBT_MAX)));
+                in_vain += 1;
+            }
+        }
+    }
+    assert!(in_vain <= HANDSHAKES_MAX, "{in_vain} calls were in vain");
+}
+
+#[tokio::test]
+async fn a_closed_port_at_another_address_does_not_hide_a_refusal() {
+    let process = Process::calling(1, &"replica.test:7000".parse().expect("a name"));
+    for error in [HandshakeError::Expired, HandshakeError::Absent] {
+        let _ = process
+            .next_calls()
+            .await
+            .remove(0)
+            .answered
+            .send(Err(error));
+    }
+    let _later = process.calls().await;
+    assert!(process.clients[0].0.lock().is_refused_for_good());
 }

@@ -261,11 +261,16 @@ impl Endpoint {
         let peers: Vec<ReplicaId> = self.links.iter().map(|link| link.peer).collect();
         for peer in peers {
             let link = self.links.get_mut(peer).expect("it is listed");
-            let due = link.dialler.as_ref().and_then(|each| each.due(self.now));
+            let due = link
+                .dialler
+                .as_mut()
+                .and_then(|each| each.take_due(self.now));
             if let Some(address) = due {
                 self.dial(peer, address);
             } else if let Some((_, address)) = link.invitation().filter(|(at, _)| *at <= self.now) {
                 link.invite_at = self.now + invitation::interval(self.local.timeout);
+                link.invitations += 1;
+                self.limiter.expect_address(peer, address);
                 // To report that a link can't be made is left to the side that dials.
                 let _ = self.connect(peer, address, Stage::Inviting);
             }
@@ -386,9 +391,11 @@ impl Endpoint {
         let link = self.links.get_mut(peer).expect("it was asked for");
         let Some(dialler) = &mut link.dialler else {
             // It will call from there.
-            if let Some(address) = addresses.ok().and_then(|all| all.first().copied()) {
-                self.limiter.expect_address(peer, address);
-                link.expected_from = Some(address);
+            if let Ok(addresses) = addresses
+                && let Some(first) = addresses.first()
+            {
+                self.limiter.expect_address(peer, *first);
+                link.expected_from = addresses;
             }
             return;
         };

@@ -50,8 +50,23 @@ fn an_invitation_spares_the_wait_for_the_dead_addresses_of_a_name() {
     world.start_with(0, |config| config.peers[0].1 = name);
     let addresses = [7, 8, 1].map(address).to_vec();
     world.endpoint(0).resolved(ReplicaId(2), Ok(addresses));
-    world.run(millis(900), false);
+    world.run(millis(300), false);
     world.expect_links();
+}
+
+/// Only one side knows where the other one is, so that neither calls nor invitations can make up for the others.
+#[test]
+fn calls_and_invitations_go_to_all_addresses_of_a_name_in_turn() {
+    for (knowing, other) in [(0, 1), (1, 0)] {
+        let mut world = World::new(2, 29);
+        let name = "replica.test:7000".parse().expect("a name");
+        world.start_with(knowing, |config| config.peers[0].1 = name);
+        world.start_with(other, |config| config.peers[0].1 = address(8).into());
+        let (peer, addresses) = (ReplicaId(other as u8 + 1), [7, other].map(address));
+        world.endpoint(knowing).resolved(peer, Ok(addresses.into()));
+        world.run(millis(600), false);
+        world.expect_links();
+    }
 }
 
 /// The second replica has restarted since this packet was sent to it.
