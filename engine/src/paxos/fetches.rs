@@ -331,6 +331,12 @@ impl Fetches {
         }
     }
 
+    /// Whether slots above `held` are expected from a source that is not `heard`.
+    pub fn waits_in_vain(&self, held: Slot, heard: ReplicaSet) -> bool {
+        let mut open = self.ranges.iter().filter(|range| range.values.is_none());
+        open.any(|range| range.through > held && !heard.contains(range.source))
+    }
+
     /// Answers that arrive from now on are too late.
     pub fn clear(&mut self) {
         self.ranges.clear();

@@ -118,7 +118,9 @@ impl Replica {
         if held >= self.learner.known() {
             return self.fetches.caught_up();
         }
-        if !self.learner.is_impatient(now, patience_ns) && !self.fetches.waits() {
+        let heard = self.election.worth_waiting_for(now, &self.config, held);
+        if !self.learner.is_impatient(now, patience_ns) && !self.fetches.waits_in_vain(held, heard)
+        {
             return;
         }
         let own = self.config.replica;
@@ -137,7 +139,6 @@ impl Replica {
             .best_source(now, config, held, goal, None)
             .is_some()
         {
-            let heard = election.worth_waiting_for(now, config, held);
             self.fetches.expire_unheard(now, heard);
         }
         // Limits the number of requests at a time, however short the timers are.

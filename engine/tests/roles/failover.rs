@@ -8,7 +8,7 @@ use synod_engine::seams::RoundTrip;
 
 use super::ballot;
 use super::one::{
-    MS, One, chosen, config, fetch, heartbeat, leading, prepare, promise, reject, to,
+    MS, One, accept, chosen, config, fetch, heartbeat, leading, prepare, promise, reject, to,
 };
 use super::transfer::followed;
 
@@ -95,6 +95,16 @@ fn a_follower_too_turns_from_a_peer_that_is_gone_to_one_that_has_any_of_the_slot
     one.at(60)
         .receive(2, heartbeat(ballot(2, 3), HeartbeatRole::Follower, 2));
     assert_eq!(one.tick(), [to(&[2], fetch(2, 3))]);
+}
+
+#[test]
+fn nothing_more_is_fetched_while_the_stream_delivers() {
+    let (mut one, leader) = (One::new(config(3)), ballot(2, 3));
+    one.receive(3, leading(leader, 2));
+    assert_eq!(one.receive(3, chosen(1, &["a"])), [to(&[3], fetch(2, 2))]);
+    one.receive(3, accept(leader, 2, 1, "b".into()));
+    one.at(30).receive(3, leading(leader, 9));
+    assert_eq!(one.tick(), []);
 }
 
 #[test]
