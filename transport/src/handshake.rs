@@ -129,7 +129,8 @@ impl HandshakeError {
     pub fn most_telling(failures: Vec<(HandshakeError, bool)>) -> HandshakeError {
         let best = failures.into_iter().max_by_key(|(error, was_reached)| {
             let is_absent = matches!(error, HandshakeError::Absent | HandshakeError::Dial(_));
-            (*was_reached, !is_absent, !error.is_silence())
+            let is_answer = !is_absent && !error.is_silence();
+            (is_answer, *was_reached, !is_absent)
         });
         best.expect("a lookup finds at least one address").0
     }

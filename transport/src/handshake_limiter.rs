@@ -28,8 +28,8 @@ pub struct HandshakeLimiter {
 
 #[derive(Default)]
 struct State {
-    /// The last known or expected addresses of the peers.
-    peers: HashMap<ReplicaId, [Option<SocketAddr>; 2]>,
+    /// The expected addresses of each peer, and the last known one.
+    peers: HashMap<ReplicaId, (Vec<SocketAddr>, Option<SocketAddr>)>,
     known: Occupancy,
     strangers: Occupancy,
 }
@@ -85,7 +85,7 @@ impl HandshakeLimiter {
         limits: Limits,
         peers: impl Iterator<Item = (ReplicaId, Option<SocketAddr>)>,
     ) -> HandshakeLimiter {
-        let peers = peers.map(|(peer, address)| (peer, [address, None]));
+        let peers = peers.map(|(peer, address)| (peer, (Vec::from_iter(address), None)));
         let state = State {
             peers: peers.collect(),
             ..State::default()
@@ -140,15 +140,15 @@ impl HandshakeLimiter {
 
     /// `peer` has proved with its certificate that it is calling from `address`.
     pub fn confirm_address(&self, peer: ReplicaId, address: SocketAddr) {
-        if let Some(known) = self.lock().peers.get_mut(&peer) {
-            known[1] = Some(address);
+        if let Some((_, known)) = self.lock().peers.get_mut(&peer) {
+            *known = Some(address);
         }
     }
 
-    /// `peer` is expected to call from `address`, according to its host name.
-    pub fn expect_address(&self, peer: ReplicaId, address: SocketAddr) {
-        if let Some(known) = self.lock().peers.get_mut(&peer) {
-            known[0] = Some(address);
+    /// `peer` is expected to call from one of these, according to its host name.
+    pub fn expect_addresses(&self, peer: ReplicaId, addresses: &[SocketAddr]) {
+        if let Some((expected, _)) = self.lock().peers.get_mut(&peer) {
+            *expected = addresses.to_vec();
         }
     }
 
@@ -161,7 +161,10 @@ impl HandshakeLimiter {
 
 impl State {
     fn caller(&self, address: SocketAddr) -> Caller {
-        let mut known = self.peers.values().flatten().flatten();
+        let mut known = self
+            .peers
+            .values()
+            .flat_map(|(expected, last)| expected.iter().chain(last));
         match known.any(|known| same(*known, address)) {
             true => Caller::Known,
             false => Caller::Stranger,

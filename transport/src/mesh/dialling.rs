@@ -76,7 +76,7 @@ impl Mesh {
         let mut expected_from = Vec::new();
         loop {
             if let Ok(addresses) = lookup.addresses().await {
-                self.limiter.expect_address(peer, addresses[0]);
+                self.limiter.expect_addresses(peer, &addresses);
                 expected_from = addresses;
             }
             let looked_up_at = Instant::now();
@@ -84,7 +84,6 @@ impl Mesh {
                 tokio::time::sleep(invitation::interval(self.local.timeout)).await;
                 if let Some(address) = expected_from.first().copied().filter(|_| !link.is_up()) {
                     expected_from.rotate_left(1);
-                    self.limiter.expect_address(peer, address);
                     self.invite(peer, address).await;
                 }
             }

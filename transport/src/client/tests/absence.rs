@@ -263,4 +263,9 @@ async fn a_closed_port_at_another_address_does_not_hide_a_refusal() {
     }
     let _later = process.calls().await;
     assert!(process.clients[0].0.lock().is_refused_for_good());
+    let has_moved = vec![
+        (HandshakeError::Absent, true),
+        (HandshakeError::Expired, false),
+    ];
+    assert!(HandshakeError::most_telling(has_moved).is_lasting());
 }

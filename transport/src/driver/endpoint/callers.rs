@@ -270,7 +270,6 @@ impl Endpoint {
             } else if let Some((_, address)) = link.invitation().filter(|(at, _)| *at <= self.now) {
                 link.invite_at = self.now + invitation::interval(self.local.timeout);
                 link.invitations += 1;
-                self.limiter.expect_address(peer, address);
                 // To report that a link can't be made is left to the side that dials.
                 let _ = self.connect(peer, address, Stage::Inviting);
             }
@@ -391,10 +390,8 @@ impl Endpoint {
         let link = self.links.get_mut(peer).expect("it was asked for");
         let Some(dialler) = &mut link.dialler else {
             // It will call from there.
-            if let Ok(addresses) = addresses
-                && let Some(first) = addresses.first()
-            {
-                self.limiter.expect_address(peer, *first);
+            if let Ok(addresses) = addresses {
+                self.limiter.expect_addresses(peer, &addresses);
                 link.expected_from = addresses;
             }
             return;
