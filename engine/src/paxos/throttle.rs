@@ -4,12 +4,14 @@
 //! failure would stop the cluster until it has caught up. Nothing about safety depends on this: batches only leave later.
 
 mod laggard;
+mod volume;
 
 use crate::config::Config;
 use crate::ids::{ReplicaId, Time};
 
 pub use laggard::{Distance, Standing};
 use laggard::{Laggard, Verdict};
+use volume::Volume;
 
 const SECOND_NS: u128 = 1_000_000_000;
 /// A batch waits for at most this part of an election timeout, however long the one before it was.
@@ -22,7 +24,7 @@ const LIMIT_PERIODS: u64 = 16;
 pub struct Throttle {
     /// Every peer that this leader has heard.
     peers: Vec<(ReplicaId, Laggard)>,
-    proposed_bytes: u64,
+    volume: Volume,
     limit: Option<RateLimit>,
 }
 
@@ -63,11 +65,12 @@ impl Throttle {
         config: &Config,
     ) -> bool {
         self.expire(now, config);
+        self.volume.mark(standing.commit_index);
         let Some((_, laggard)) = self.peers.iter_mut().find(|(known, _)| *known == peer) else {
             self.peers.push((peer, Laggard::new(now, standing)));
             return false;
         };
-        let verdict = laggard.observe(now, standing, self.proposed_bytes, config);
+        let verdict = laggard.observe(now, standing, &self.volume, config);
         match (&self.limit, verdict) {
             (None, Verdict::NeedsHelp(pace)) => {
                 self.limit = Some(RateLimit {
@@ -152,7 +155,7 @@ impl Throttle {
 
     /// A value of so many bytes was proposed.
     pub fn on_proposed(&mut self, now: Time, bytes: usize, config: &Config) {
-        self.proposed_bytes += bytes as u64;
+        self.volume.proposed_bytes += bytes as u64;
         let Some(limit) = &mut self.limit else {
             return;
         };

@@ -15,6 +15,7 @@ use super::one::{MS, One, accepted, config, heartbeat, request};
 struct Cluster {
     one: One,
     own: Ballot,
+    request_bytes: usize,
     /// How far replica 3 is, in thousandths of a slot.
     progress: u64,
     role: HeartbeatRole,
@@ -34,6 +35,7 @@ impl Cluster {
         let mut cluster = Cluster {
             one,
             own,
+            request_bytes: 100,
             progress: 0,
             role: HeartbeatRole::Follower,
             delay_ms: 0,
@@ -83,7 +85,7 @@ impl Cluster {
 
     fn submit(&mut self) {
         match self.one.replica.intake_bytes() {
-            0 => self.one.step(Input::Entry(request(100).into())),
+            0 => (self.one).step(Input::Entry(request(self.request_bytes).into())),
             _ => self.one.tick(),
         };
     }
@@ -151,6 +153,15 @@ fn nothing_is_given_up_where_that_is_needless_hopeless_or_turned_off() {
         let throttles = cluster.one.count(metrics::THROTTLES);
         assert_eq!(throttles, 0, "{share} %, {slots_per_s} slots/s");
     }
+}
+
+#[test]
+fn a_light_load_is_not_halved_for_a_replica_that_fetches_the_long_slots_of_a_heavy_one() {
+    let mut cluster = Cluster::new(50);
+    cluster.request_bytes = 8_000;
+    cluster.run(3_000, SILENT);
+    cluster.request_bytes = 100;
+    assert_eq!(cluster.run(4_000, Some(600)), 100);
 }
 
 #[test]

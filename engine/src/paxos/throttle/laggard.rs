@@ -1,5 +1,6 @@
 //! Whether a peer that was away gains on its leader.
 
+use super::volume::Volume;
 use super::{Pace, SECOND_NS};
 use crate::config::Config;
 use crate::ids::{Slot, Time};
@@ -7,7 +8,7 @@ use crate::paxos::round_trips::ROUND_TRIPS_IN_TIMEOUT;
 
 /// Rates are measured over so many timeouts.
 const PERIOD_TIMEOUTS: u64 = 3;
-/// A peer gains if it stores more slots than are chosen, by at least this part.
+/// A peer gains if it stores more slots or more bytes than are chosen, by at least this part.
 const GAIN_PART: u64 = 8;
 /// Where replicas share disks, cores or links, a peer becomes faster when the leader slows down. It is not expected to become more
 /// than so many times as fast.
@@ -91,12 +92,12 @@ impl Laggard {
         }
     }
 
-    /// Takes in a heartbeat. The leader has proposed `proposed_bytes` in all.
+    /// Takes in a heartbeat.
     pub fn observe(
         &mut self,
         now: Time,
         standing: Standing,
-        proposed_bytes: u64,
+        volume: &Volume,
         config: &Config,
     ) -> Verdict {
         self.round_trip_ns = standing.round_trip_ns;
@@ -121,20 +122,23 @@ impl Laggard {
         let next = Period {
             began: now,
             standing,
-            proposed_bytes,
+            proposed_bytes: volume.proposed_bytes,
         };
         let period = *self.period.get_or_insert(next);
         if now.since(period.began) < self.period_ns(config) {
             return Verdict::Open;
         }
         self.period = Some(next);
-        self.judge(period, next, config)
+        self.judge(period, next, volume, config)
     }
 
-    fn judge(&mut self, from: Period, to: Period, config: &Config) -> Verdict {
+    fn judge(&mut self, from: Period, to: Period, volume: &Volume, config: &Config) -> Verdict {
         let chosen = to.standing.commit_index.0 - from.standing.commit_index.0;
         let stored = to.standing.stored.0.saturating_sub(from.standing.stored.0);
-        if stored > chosen + chosen / GAIN_PART {
+        // The slots that it has missed may be those of a heavier load, which are fewer and longer.
+        let bytes = to.proposed_bytes - from.proposed_bytes;
+        let stored_bytes = volume.bytes_between(from.standing.stored, to.standing.stored);
+        if stored > chosen + chosen / GAIN_PART || stored_bytes > bytes + bytes / GAIN_PART {
             return Verdict::Open;
         }
         // At the far end of a long path, that is as near as a peer gets.
@@ -144,7 +148,6 @@ impl Laggard {
         if !self.was_away || !may_gain || to.began < self.paused_until {
             return Verdict::NoHelp;
         }
-        let bytes = to.proposed_bytes - from.proposed_bytes;
         let allowed = u128::from(bytes * left_percent / 100);
         let rate = allowed * SECOND_NS / u128::from(to.began.since(from.began));
         let slot_bytes = bytes / chosen.max(1);
