@@ -238,8 +238,16 @@ impl Leader {
         // Values are chosen at the pace of the farthest link that a quorum needs.
         let mut streams: Vec<&Peer> = self.peers.iter().filter(|peer| peer.streaming).collect();
         streams.sort_by_key(|peer| peer.round_trip_ns);
-        streams.truncate(usize::from(config.quorums.accept) - 1);
-        self.flow.ramp_bytes = streams.last().map_or(0, |peer| peer.flow.ramp_bytes);
+        let needed = streams.len().min(usize::from(config.quorums.accept) - 1);
+        let ramp_bytes = needed.checked_sub(1).and_then(|last| {
+            // One that is hardly farther may do that sooner, as when the other one has had an outage.
+            let limit_ns = streams[last].round_trip_ns + streams[last].round_trip_ns / 4;
+            let equals = streams[last..]
+                .iter()
+                .filter(|peer| peer.round_trip_ns <= limit_ns);
+            equals.map(|peer| peer.flow.ramp_bytes).max()
+        });
+        self.flow.ramp_bytes = ramp_bytes.unwrap_or(0);
     }
 
     fn window_bytes(&self, config: &Config) -> usize {

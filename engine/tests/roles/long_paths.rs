@@ -179,6 +179,23 @@ fn a_new_leader_stays_ahead_of_a_link_that_grows() {
 }
 
 #[test]
+fn of_two_links_of_about_the_same_length_the_one_with_the_larger_window_sets_the_pace() {
+    for (round_trip_ms, expected) in [(81, 5), (160, 1)] {
+        let (mut one, own) = One::established(config(3));
+        one.receive(3, heartbeat(own, HeartbeatRole::Follower, 1));
+        measure(&mut one, 2, (80, 80));
+        let round_trip = RoundTrip {
+            window_bytes: 900_000,
+            ..RoundTrip::steady(round_trip_ms * MS)
+        };
+        let peer = ReplicaId(3);
+        one.step(Input::RoundTrip { peer, round_trip });
+        (0..9).for_each(|_| _ = one.step(Input::Entry(request(200_000).into())));
+        assert_eq!(one.replica.in_flight_slots(), expected);
+    }
+}
+
+#[test]
 fn a_leader_does_not_refuse_requests_by_the_rate_of_a_link_that_still_grows() {
     let (mut one, own) = One::established(config(3));
     let round_trip = RoundTrip {
