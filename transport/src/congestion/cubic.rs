@@ -7,6 +7,8 @@ use crate::paths::ETHERNET_MTU;
 /// The standard begins with 12,000 bytes for any MTU, which is less than two packets of 8,952 bytes.
 const INITIAL_WINDOW_BYTES: f64 = 1024.0 * 1024.0;
 const PACKETS_MIN: f64 = 2.0;
+/// After an outage, a connection may send as much as a new one would on an Ethernet. The two packets of the standard take several more round trips.
+const RESTART_BYTES: f64 = super::PACKETS_FIRST as f64 * ETHERNET_MTU as f64;
 /// The standard grows by packets. Ours are up to 44 times as large as those of an Ethernet, and would overflow a queue that much more often.
 const STEP_BYTES_MAX: f64 = ETHERNET_MTU as f64;
 /// What remains of the window after a loss, how fast it then grows, and the growth that makes it as fair as Reno.
@@ -83,7 +85,7 @@ impl Cubic {
         self.window = self.window.min(bytes as f64);
     }
 
-    /// A queue was full. If nothing has arrived for long, the window begins again with the least.
+    /// A queue was full. If nothing has arrived for long, slow start begins again.
     pub fn reduce(&mut self, now: Time, is_persistent: bool, mtu: u64) {
         let mtu = mtu as f64;
         // A loss before the former peak means that somebody else needs room.
@@ -96,7 +98,9 @@ impl Cubic {
         self.peak_at = now.plus((seconds * 1e9) as u64);
         (self.reno, self.changed_at) = (self.threshold, now);
         self.window = match is_persistent {
-            true => PACKETS_MIN * mtu,
+            true => RESTART_BYTES
+                .min(self.threshold / 2.0)
+                .max(PACKETS_MIN * mtu),
             false => self.threshold,
         };
     }
@@ -137,7 +141,7 @@ mod tests {
     fn after_a_dead_path_the_window_doubles_up_to_its_threshold() {
         let mut cubic = Cubic::default();
         cubic.reduce(Time(0), true, MTU);
-        assert_eq!(cubic.window(MTU), 2 * MTU);
+        assert_eq!(cubic.window(MTU), RESTART_BYTES as u64);
         assert!((734..850).contains(&windows(&mut cubic, 1)[0]));
     }
 }

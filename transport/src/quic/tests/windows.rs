@@ -233,3 +233,19 @@ fn bursts_after_pauses_fit_into_a_queue_that_has_overflowed() {
     });
     assert_eq!(lost, [0; 5]);
 }
+
+#[test]
+fn a_long_path_is_busy_again_soon_after_an_outage() {
+    let link = Link {
+        round_trip_ns: 80 * MS,
+        ..LINK
+    };
+    let mut path = Bottleneck::new(link, 1);
+    path.saturate(2_000);
+    path.link.lost_percent = 100;
+    path.saturate(1_500);
+    path.link = link;
+    while path.saturate(10).used == 0.0 {}
+    let round_trips = (1..).find(|_| path.saturate(80).used > 0.5);
+    assert!(round_trips <= Some(8), "{round_trips:?}");
+}
