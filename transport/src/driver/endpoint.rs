@@ -13,6 +13,7 @@ use quinn_proto::{ClientConfig, Incoming, ServerConfig, Transmit};
 use synod_engine::ids::ReplicaId;
 use synod_engine::seams::Arrival;
 
+use super::burst::Burst;
 use super::caller_queue::CallerQueue;
 use super::churn::Churn;
 use super::clients::Clients;
@@ -78,8 +79,8 @@ pub struct Endpoint {
     connections: Connections,
     /// The connection for which the last datagram came, if it has not been looked at since.
     current: Option<usize>,
-    /// How many packets have come for it in a row.
-    burst_packets: usize,
+    /// What has come for it in a row.
+    burst: Burst,
     links: Links,
     clients: Clients,
     arrivals: Arrivals,
@@ -169,7 +170,7 @@ impl Endpoint {
             reassembly: Reassembly::default(),
             connections,
             current: None,
-            burst_packets: 0,
+            burst: Burst::default(),
             links,
             clients: Clients::default(),
             arrivals: Arrivals::new(config.limits.clone(), Arc::clone(counters)),
@@ -191,14 +192,10 @@ impl Endpoint {
 
     /// Takes in datagrams.
     pub fn receive(&mut self, mut received: Received) {
-        let train_bytes = received.bytes.len();
         while let Some(packet) = self.next_packet(&mut received) {
+            let bytes = packet.bytes.len();
             match self.connections.receive(self.now, &received, packet) {
-                Came::For(at) if self.current == Some(at) => self.continue_burst(at),
-                Came::For(at) => {
-                    self.leave_current();
-                    (self.current, self.burst_packets) = (Some(at), 1);
-                }
+                Came::For(at) => self.note_packet(at, bytes),
                 Came::Caller(incoming) => self.note_caller(*incoming),
                 // Anybody can draw these with short packets, so they leave room for the answers to callers.
                 Came::Answer(transmit, contents) if self.responses.len() < RESPONSES_MAX / 2 => {
@@ -208,7 +205,7 @@ impl Endpoint {
                 Came::Nothing => {}
             }
         }
-        self.end_train(train_bytes);
+        self.end_train();
     }
 
     /// The next datagram that is no fragment, or the next packet that fragments complete.

@@ -5,6 +5,7 @@
 
 mod ancillary;
 mod batch;
+mod burst;
 mod caller_queue;
 mod churn;
 mod client;

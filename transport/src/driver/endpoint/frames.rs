@@ -12,15 +12,14 @@ use super::Endpoint;
 use crate::address::same;
 use crate::backoff;
 use crate::close::{self, CloseCode};
+use crate::driver::burst::Burst;
 use crate::driver::client::ClientStream;
 use crate::driver::connections::Stage;
 use crate::driver::end::End;
 use crate::driver::peer::PeerStreams;
-use crate::driver::socket::LONG_TRAIN_BYTES;
 use crate::invitation;
 use crate::link_report::LinkReport;
 use crate::metrics;
-use crate::quic::READY_CHUNKS_MAX;
 use crate::slow_clients;
 
 impl Endpoint {
@@ -37,18 +36,19 @@ impl Endpoint {
         }
     }
 
-    /// A long burst is read in parts, because a stream copies what waits behind many chunks.
-    pub(super) fn continue_burst(&mut self, at: usize) {
-        self.burst_packets += 1;
-        if self.burst_packets.is_multiple_of(READY_CHUNKS_MAX) {
+    /// A connection has taken a packet of so many bytes.
+    pub(super) fn note_packet(&mut self, at: usize, bytes: usize) {
+        if self.current != Some(at) {
+            self.leave_current();
+            (self.current, self.burst) = (Some(at), Burst::default());
+        }
+        if self.burst.add(bytes) {
             self.drive(at);
         }
     }
 
-    /// A long train is read while it is in the caches, which also frees its buffer for the next one.
-    pub(super) fn end_train(&mut self, bytes: usize) {
-        if let Some(at) = self.current.filter(|_| bytes >= LONG_TRAIN_BYTES) {
-            self.burst_packets = 0;
+    pub(super) fn end_train(&mut self) {
+        if let Some(at) = self.current.filter(|_| self.burst.end_train()) {
             self.drive(at);
         }
     }
