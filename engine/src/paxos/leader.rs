@@ -236,7 +236,11 @@ impl Leader {
             peer.flow.ramp_bytes = peer.ramp.observe(now, round_trips.get(peer.replica));
         }
         // Values are chosen at the pace of the farthest link that a quorum needs.
-        let mut streams: Vec<&Peer> = self.peers.iter().filter(|peer| peer.streaming).collect();
+        let mut streams: Vec<&Peer> = self
+            .peers
+            .iter()
+            .filter(|peer| peer.is_streaming())
+            .collect();
         streams.sort_by_key(|peer| peer.round_trip_ns);
         let needed = streams.len().min(usize::from(config.quorums.accept) - 1);
         let ramp_bytes = needed.checked_sub(1).and_then(|last| {
@@ -310,7 +314,7 @@ impl Leader {
             if peer.is_full(config) {
                 peer.flow.note_full(now);
             }
-            if peer.streaming && peer.next == slot && peer.has_room(config) {
+            if peer.is_streaming() && peer.next == slot && peer.has_room(config) {
                 peer.sent(slot, bytes, now);
                 to.insert(peer.replica);
             }

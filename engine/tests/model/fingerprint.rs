@@ -117,9 +117,9 @@ fn paused(text: &str) -> ReplicaSet {
     text.split("Peer { replica: r")
         .skip(1)
         .filter(|peer| {
-            peer.split("streaming: ")
+            peer.split("stream: ")
                 .nth(1)
-                .is_some_and(|s| s.starts_with("false"))
+                .is_some_and(|s| !s.starts_with("Flowing"))
         })
         .map(|peer| {
             let (id, _) = peer.split_once(',').expect("a peer has more fields");

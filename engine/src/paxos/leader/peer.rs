@@ -24,11 +24,7 @@ pub struct Peer {
     pub replica: ReplicaId,
     /// The next slot to send, if it is streaming.
     pub next: Slot,
-    /// Whether Accepts are being streamed to it. Otherwise the peer fetches values, and its heartbeats show when it
-    /// has caught up.
-    pub streaming: bool,
-    /// Where its stream has ended, if it may still be waiting for more. Zero: nothing is under way.
-    pub ended_at: Option<Slot>,
+    pub stream: Stream,
     /// Every slot below this one was sent at least once.
     pub sent_below: Slot,
     /// What was sent but not acknowledged.
@@ -49,6 +45,16 @@ pub struct Peer {
     link_is_behind: bool,
 }
 
+/// Whether a peer gets Accepts. Otherwise it fetches values, and its heartbeats show when it has caught up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Stream {
+    Flowing,
+    /// It may still be waiting for this slot, which was not sent. Zero: nothing is under way.
+    EndedAt(Slot),
+    #[default]
+    Paused,
+}
+
 /// A value that was sent to a peer.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
@@ -65,6 +71,10 @@ impl Peer {
             replica,
             ..Peer::default()
         }
+    }
+
+    pub fn is_streaming(&self) -> bool {
+        self.stream == Stream::Flowing
     }
 
     /// The maximum number of bytes that a slow peer may occupy in the leader's queues.
@@ -133,8 +143,7 @@ impl Peer {
 
     pub fn rewind(&mut self, now: Time, next: Slot) {
         self.next = next;
-        self.streaming = true;
-        self.ended_at = None;
+        self.stream = Stream::Flowing;
         self.unacknowledged.clear();
         self.unacknowledged_bytes = 0;
         self.stuck_since = now;

@@ -1,6 +1,7 @@
 //! Where the stream of values to each peer begins, pauses and continues.
 
 use super::Leader;
+use super::peer::Stream;
 use crate::config::Config;
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::Heartbeat;
@@ -16,14 +17,13 @@ impl Leader {
 
     pub fn streams_to(&self, replica: ReplicaId) -> bool {
         let mut peers = self.peers.iter();
-        peers.any(|peer| peer.replica == replica && peer.streaming)
+        peers.any(|peer| peer.replica == replica && peer.is_streaming())
     }
 
     /// What was sent to a peer may be lost. It gets nothing more until a heartbeat shows where to continue.
     pub fn pause_stream(&mut self, peer: ReplicaId) {
         if let Some(peer) = self.peer_mut(peer) {
-            peer.streaming = false;
-            peer.ended_at = Some(Slot::ZERO);
+            peer.stream = Stream::EndedAt(Slot::ZERO);
         }
     }
 
@@ -32,8 +32,11 @@ impl Leader {
     pub fn take_unstreamed(&mut self, peer: ReplicaId, base: Slot) -> Option<Slot> {
         let peer = self.peer_mut(peer)?;
         let awaited = peer.received.next();
-        let ended_at = peer.ended_at.take_if(|end| (*end..base).contains(&awaited));
-        ended_at.map(|_| awaited)
+        if !matches!(peer.stream, Stream::EndedAt(end) if (end..base).contains(&awaited)) {
+            return None;
+        }
+        peer.stream = Stream::Paused;
+        Some(awaited)
     }
 
     pub fn note_unsent(&mut self, peer: ReplicaId, bytes: usize) {
@@ -91,7 +94,9 @@ impl Leader {
             .lag
             .observe(now, heartbeat, own, peer.round_trip_ns, config)
         {
-            peer.streaming = false;
+            if peer.is_streaming() {
+                peer.stream = Stream::Paused;
+            }
             return;
         }
         let reachable = received.next() >= slots.base() && received < next;
@@ -104,7 +109,7 @@ impl Leader {
         let patience_ns = peer.patience.duration_ns(value_bytes, config);
         // A new leader has measured no latency yet.
         let retransmit_ns = patience_ns.max(2 * peer.round_trip_ns);
-        if !peer.streaming {
+        if !peer.is_streaming() {
             if reachable {
                 peer.rewind(now, received.next());
             }
@@ -113,7 +118,7 @@ impl Leader {
                 peer.patience.resends += 1;
                 peer.rewind(now, received.next());
             } else {
-                peer.streaming = false;
+                peer.stream = Stream::Paused;
             }
         }
     }
@@ -121,7 +126,7 @@ impl Leader {
     /// The next slot to send to a lagging peer now, if any. Such slots are sent one at a time from memory.
     pub fn next_for(&mut self, config: &Config, slots: &Slots) -> Option<(ReplicaId, Slot)> {
         for peer in &mut self.peers {
-            if !peer.streaming || peer.next >= self.next || !peer.has_room(config) {
+            if !peer.is_streaming() || peer.next >= self.next || !peer.has_room(config) {
                 continue;
             }
             if peer.is_withheld(self.thrift.as_ref()) {
@@ -129,8 +134,7 @@ impl Leader {
             }
             if peer.next < slots.base() {
                 // The values have left memory while the peer was behind, so it has to fetch them.
-                peer.streaming = false;
-                peer.ended_at = Some(peer.next);
+                peer.stream = Stream::EndedAt(peer.next);
                 continue;
             }
             return Some((peer.replica, peer.next));
