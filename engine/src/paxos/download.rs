@@ -5,6 +5,7 @@ use crate::config::{Config, Limits, SNAPSHOT_PARTS_AHEAD, SNAPSHOT_PARTS_AHEAD_M
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
 use crate::paxos::recent_answers::RecentAnswers;
+use crate::paxos::round_trips::COLD_ROUND_TRIPS;
 use crate::paxos::transfer_time::TransferTime;
 use crate::wire::slow_transfer_ns;
 
@@ -15,11 +16,9 @@ const AHEAD_BYTES_MAX: u64 = 12 << 20;
 pub struct Download {
     source: ReplicaId,
     part_bytes: u32,
-    pub parts_ahead: u64,
+    /// That of the path to the source.
     pub round_trip_ns: u64,
     answers: RecentAnswers<{ SNAPSHOT_PARTS_AHEAD_MAX as usize }>,
-    /// How long a part may take because of the distance to the source.
-    pub cold_ns: u64,
     /// The snapshot, which is unknown until the first part arrives.
     snapshot: Option<SnapshotInfo>,
     /// Every byte before this offset has arrived.
@@ -54,10 +53,8 @@ impl Download {
         Download {
             source,
             part_bytes,
-            parts_ahead: SNAPSHOT_PARTS_AHEAD,
             round_trip_ns: 0,
             answers: RecentAnswers::NONE,
-            cold_ns: 0,
             snapshot: None,
             received: 0,
             asked: 0,
@@ -167,7 +164,8 @@ impl Download {
             // It is given up then.
             (false, Some(patience_ns)) => patience_ns,
             (false, None) => {
-                (config.timers.retransmit_ns + self.part_ns(&config.limits)).max(self.cold_ns)
+                let cold_ns = COLD_ROUND_TRIPS * self.round_trip_ns;
+                (config.timers.retransmit_ns + self.part_ns(&config.limits)).max(cold_ns)
             }
         }
     }
@@ -183,7 +181,7 @@ impl Download {
     /// The next requests. After `retry_ns` without a part, they start again from where the download stopped. While the
     /// disk writes the last parts, a request every `retry_ns` tells the source that the following slots are still
     /// needed.
-    pub fn ask(&mut self, now: Time, retry_ns: u64) -> Option<FetchSnapshot> {
+    pub fn ask(&mut self, now: Time, retry_ns: u64, limits: &Limits) -> Option<FetchSnapshot> {
         if self.is_complete() {
             let due = now >= self.retry_at;
             self.retry_at = if due {
@@ -207,8 +205,9 @@ impl Download {
             None => (None, 1, 1),
             Some(snapshot) => {
                 let part_bytes = u64::from(self.part_bytes);
+                let parts_max = parts_ahead(limits, self.round_trip_ns);
                 let parts =
-                    (self.answers.window(now) as u64).clamp(SNAPSHOT_PARTS_AHEAD, self.parts_ahead);
+                    (self.answers.window(now) as u64).clamp(SNAPSHOT_PARTS_AHEAD, parts_max);
                 let limit = self.received + parts * part_bytes;
                 (Some(snapshot), limit, snapshot.bytes)
             }
@@ -273,7 +272,7 @@ mod tests {
     }
 
     fn asked(download: &mut Download, now: u64) -> Vec<u64> {
-        std::iter::from_fn(|| download.ask(Time(now), RETRY_NS))
+        std::iter::from_fn(|| download.ask(Time(now), RETRY_NS, &Limits::default()))
             .map(|fetch| fetch.offset)
             .collect()
     }
@@ -316,8 +315,8 @@ mod tests {
         assert_eq!(download.take(Time(111), &last, Slot(3)), PartVerdict::Next);
         assert!(download.is_complete());
         // From time to time, the source is told that the following slots are still needed.
-        assert_eq!(download.ask(Time(150), RETRY_NS), None);
-        let sign = download.ask(Time(210), RETRY_NS);
+        assert_eq!(download.ask(Time(150), RETRY_NS, &Limits::default()), None);
+        let sign = download.ask(Time(210), RETRY_NS, &Limits::default());
         assert_eq!(sign.map(|fetch| fetch.offset), Some(75));
     }
 

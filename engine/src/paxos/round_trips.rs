@@ -14,7 +14,7 @@ const LONGEST_NS: u64 = 10_000_000_000;
 /// A peer is waited for at least so many round trips. Each loss in a row holds up its heartbeats for about one.
 pub(crate) const ROUND_TRIPS_IN_TIMEOUT: u64 = 3;
 /// So many round trips pass until a link that was idle has carried a long message.
-const COLD_ROUND_TRIPS: u64 = 6;
+pub const COLD_ROUND_TRIPS: u64 = 6;
 /// A quorum that is farther by this part has the next lower rank.
 const RANK_PART: u64 = 8;
 /// Quorums that are still farther away all have the lowest rank.

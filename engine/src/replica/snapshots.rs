@@ -7,7 +7,7 @@ use crate::members::Members;
 use crate::message::{FetchSnapshot, Message, Record, SnapshotInfo, SnapshotPart};
 use crate::metrics::{self, Report};
 use crate::output::{Incoming, Output};
-use crate::paxos::download::{Download, PartVerdict, parts_ahead};
+use crate::paxos::download::{Download, PartVerdict};
 use crate::paxos::offers::{Lag, OfferVerdict};
 use crate::paxos::optional_downloads::OfferAnswer;
 use crate::paxos::repair::Repair;
@@ -198,14 +198,12 @@ impl Replica {
             return self.catch_up(now, 0, out);
         }
         let (source, round_trips) = (download.source(), &self.election.round_trips);
-        download.cold_ns = round_trips.cold_ns(source);
         download.round_trip_ns = round_trips.ns(source);
-        download.parts_ahead = parts_ahead(&self.config.limits, download.round_trip_ns);
         // Another source begins again, so one that is alive gets as long as several parts may take.
         let mut patience_ns = round_trips.timeout_ns(source, &self.config);
         if self.election.is_heard_by(now, &self.config, source) {
-            patience_ns +=
-                download.cold_ns + SNAPSHOT_PARTS_AHEAD * download.part_ns(&self.config.limits);
+            patience_ns += round_trips.cold_ns(source)
+                + SNAPSHOT_PARTS_AHEAD * download.part_ns(&self.config.limits);
         }
         if !download.is_complete() && download.silent_ns(now) >= patience_ns {
             let except = Some(source);
@@ -223,7 +221,7 @@ impl Replica {
             }
         }
         let retry_ns = download.retry_ns(&self.config);
-        while let Some(fetch) = download.ask(now, retry_ns) {
+        while let Some(fetch) = download.ask(now, retry_ns, &self.config.limits) {
             self.counters.snapshot_parts_asked += 1;
             out.send(source, Message::FetchSnapshot(fetch));
         }
