@@ -1,7 +1,7 @@
 //! How many commands a session may have under way.
 
-use crate::turns::SESSION_TURN_BYTES;
-
+/// Beyond this length, a command that is refused wastes more than a round trip does.
+const LONG_COMMAND_BYTES: u64 = 16 << 10;
 /// The capacity grows by one for every this many answered commands. If it grew faster, many commands would be refused as busy, and
 /// would have to wait twice.
 const ANSWERS_PER_GROWTH: u64 = 16;
@@ -41,7 +41,7 @@ impl Allowance {
     pub fn on_answered(&mut self, count: u64, bytes: usize) {
         let mut growth = count / ANSWERS_PER_GROWTH + 1;
         // Each long command has a reply of its own. The capacity would double in a round trip, and half of all bytes would be refused.
-        if bytes as u64 > count * SESSION_TURN_BYTES as u64 {
+        if bytes as u64 > count * LONG_COMMAND_BYTES {
             let answers = self.long_answers + count;
             let needed = self.capacity.min(ANSWERS_PER_GROWTH);
             (growth, self.long_answers) = (answers / needed, answers % needed);
