@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quinn_proto::{ConnectionHandle, Transmit};
 use synod_engine::ids::ReplicaId;
@@ -29,6 +29,10 @@ use crate::seeded::Seed;
 const RESPONSES_MAX: usize = 64;
 /// The connections that are read in one turn. Their users then send again while they are still in the cache of the CPU.
 pub const READ_IN_A_TURN_MAX: usize = 16;
+/// An alarm that is so late shows that this process has stood still.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+/// Then timeouts wait for so long. The answers are probably in the sockets, of which the runtime may not know yet.
+const GRACE: Duration = Duration::from_millis(20);
 
 /// The connections, each with the socket that it uses.
 pub struct Lines {
@@ -54,6 +58,8 @@ pub struct Lines {
     /// When to look at clients again, numbered because several may have the same time.
     alarms: BTreeMap<(Instant, u64), Arc<Shared>>,
     last_alarm: u64,
+    /// The end of the [`GRACE`] after a pause.
+    timeouts_from: Option<Instant>,
     /// The maximum number of packets sent at once.
     pub packets_max: usize,
 }
@@ -83,6 +89,7 @@ impl Lines {
             responses: VecDeque::new(),
             alarms: BTreeMap::new(),
             last_alarm: 0,
+            timeouts_from: None,
             packets_max: usize::MAX,
         }
     }
@@ -222,7 +229,7 @@ impl Lines {
         }
     }
 
-    /// Sends what these clients have to say, and handles their timeouts.
+    /// Sends what these clients have to say.
     pub fn attend(&mut self, clients: &Arc<Shared>) {
         let deadline = clients.drive(|at| self.connections.note_output(at));
         self.schedule(clients, deadline);
@@ -234,7 +241,7 @@ impl Lines {
         self.read = 0;
         self.leave_current();
         // What seems overdue may be among the datagrams that are kept.
-        if !self.has_unread() {
+        if !self.has_unread() && !self.has_just_resumed() {
             self.handle_timeouts();
         }
         while let Some(at) = self.connections.next_event() {
@@ -242,12 +249,27 @@ impl Lines {
         }
     }
 
+    fn has_just_resumed(&mut self) -> bool {
+        if self
+            .next_alarm()
+            .is_some_and(|at| at + PAUSE_MIN <= self.now)
+        {
+            self.timeouts_from.get_or_insert(self.now + GRACE);
+        }
+        self.timeouts_from.take_if(|from| *from <= self.now);
+        self.timeouts_from.is_some()
+    }
+
+    fn next_alarm(&self) -> Option<Instant> {
+        self.alarms.first_key_value().map(|((at, _), _)| *at)
+    }
+
     fn handle_timeouts(&mut self) {
         while let Some(alarm) = self.alarms.first_entry()
             && alarm.key().0 <= self.now
         {
             let clients = alarm.remove();
-            clients.lock().alarm = None;
+            clients.expire();
             self.attend(&clients);
         }
         while let Some(at) = self.connections.next_expired(self.now) {
@@ -286,12 +308,10 @@ impl Lines {
 
     /// When the next turn is due, even if nothing arrives.
     pub fn deadline(&self) -> Option<Instant> {
-        let alarm = self.alarms.first_key_value().map(|((at, _), _)| *at);
+        let timeouts = [self.connections.deadline(), self.next_alarm()];
+        let timeout = self.timeouts_from.or(timeouts.into_iter().flatten().min());
         let unread = self.has_unread().then_some(self.now);
-        [self.connections.deadline(), alarm, unread]
-            .into_iter()
-            .flatten()
-            .min()
+        timeout.into_iter().chain(unread).min()
     }
 
     /// Whether there are no connections left, not even those that are ending.
@@ -411,27 +431,52 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use synod_engine::ids::ReplicaSet;
+    use synod_engine::client::{Session, SessionConfig};
+    use synod_engine::ids::{ReplicaSet, Time};
+    use synod_engine::wire::client::ReadMode;
 
     use super::*;
     use crate::MTU_MIN;
+    use crate::client::member::Member;
     use crate::client::search::Search;
+    use crate::client::tests::searching::config;
+
+    fn unconnected() -> (Lines, Arc<Shared>, Instant) {
+        let search = Search::new(ReplicaSet::first(3), 1);
+        let clients = Arc::new(Shared::new(search, Arc::default()));
+        let paths = Paths::new(MTU_MIN, Arc::default(), |_| None);
+        let now = Instant::now();
+        (Lines::new((paths, false, None), MTU_MIN, now), clients, now)
+    }
 
     #[test]
     fn an_earlier_alarm_replaces_the_later_one() {
-        let (now, paths) = (
-            Instant::now(),
-            Paths::new(MTU_MIN, Arc::default(), |_| None),
-        );
-        let mut lines = Lines::new((paths, false, None), MTU_MIN, now);
-        let search = Search::new(ReplicaSet::first(3), 1);
-        let clients = Arc::new(Shared::new(search, Arc::default()));
+        let (mut lines, clients, now) = unconnected();
         let after = |ms| Some(now + Duration::from_millis(ms));
         for ms in [500, 20, 300, 10] {
             lines.schedule(&clients, after(ms));
         }
         assert_eq!((lines.deadline(), lines.alarms.len()), (after(10), 1));
+    }
+
+    #[test]
+    fn after_a_pause_nothing_times_out_before_its_answer_can_be_read() {
+        let (mut lines, clients, now) = unconnected();
+        let mut reader = Session::reader(SessionConfig {
+            deadline_ns: 0,
+            ..config(4, ReadMode::Stale)
+        });
+        reader.query(Time(0), vec![0; 4].into(), 1).unwrap();
+        let at = clients.join(Member::new(reader, 4));
+        let resumed = now + PAUSE_MIN;
+        let turns = [resumed, resumed + GRACE / 2, resumed + GRACE].map(|now| {
+            lines.begin(now);
+            lines.attend(&clients);
+            lines.process();
+            let open = clients.lock().member(at).session.outstanding_queries();
+            (open, lines.deadline())
+        });
+        let waits = (1, Some(resumed + GRACE));
+        assert_eq!(turns, [waits, waits, (0, None)]);
     }
 }

@@ -137,13 +137,19 @@ impl Shared {
         self.change(|core| core.join(now, member))
     }
 
-    /// Handles timeouts and queues what can be sent. `sends` is told the connections that have something to send
-    /// because of that. Returns when to call this again.
+    /// The alarm of these clients has rung. [`Shared::drive`] has to follow.
+    pub fn expire(&self) {
+        let (now, mut core) = (self.now(), self.lock());
+        core.alarm = None;
+        core.expire(now);
+    }
+
+    /// Queues what can be sent. `sends` is told the connections that have something to send
+    /// because of that. Returns when to call [`Shared::expire`].
     pub fn drive(self: &Arc<Shared>, sends: impl FnMut(usize)) -> Option<Instant> {
         let now = self.now();
         let mut core = self.lock();
         core.is_listed = false;
-        core.expire(now);
         core.retry_blocked();
         core.settle(now);
         self.finish(core, sends)

@@ -6,7 +6,7 @@ mod greedy;
 mod heavy;
 mod idle;
 mod restless;
-mod searching;
+pub(super) mod searching;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -62,12 +62,12 @@ fn connected_to_two() -> Arc<Shared> {
     clients
 }
 
-fn empty_queue() -> OutStream {
+pub fn empty_queue() -> OutStream {
     let id = quinn_proto::StreamId::new(quinn_proto::Side::Client, quinn_proto::Dir::Bi, 0);
     OutStream::new(id, QUEUE_BYTES_LIMIT, None)
 }
 
-fn config(token: u64, reads: ReadMode) -> SessionConfig {
+pub fn config(token: u64, reads: ReadMode) -> SessionConfig {
     SessionConfig {
         replicas: ReplicaSet::first(5),
         token,
