@@ -10,10 +10,14 @@ pub struct Search {
     replicas: ReplicaSet,
     /// Who is tried first. Clients differ in this, or they would all go to the same replica.
     first: ReplicaId,
+    /// Who takes its place while it leads. Both were listed, since the others may be far away.
+    second: ReplicaId,
     /// Otherwise somebody else in this process searches, and tells who leads.
     searches: bool,
     /// The replica that those who do not search are connected to beside the leader.
     spare: Option<ReplicaId>,
+    /// A follower that is connected beside those two, until it has shown whether it is fit to replace the other one.
+    trial: Option<ReplicaId>,
     up: ReplicaSet,
     /// Those that could not be reached when they were last tried.
     failed: ReplicaSet,
@@ -23,23 +27,30 @@ pub struct Search {
     leader: Option<(Ballot, ReplicaId)>,
     /// Who led before that. It has probably failed, even if its connection has not ended yet.
     former: Option<ReplicaId>,
+    /// The last follower that has left queries unanswered or still has to pass a trial, under this leader.
+    unfit: Option<ReplicaId>,
     /// Nothing has come back from the leader for a while, and these have not yet said who leads.
     unheard: ReplicaSet,
 }
 
 impl Search {
     pub fn new(replicas: ReplicaSet, seed: u64) -> Search {
-        let nth = seed as usize % replicas.len().max(1);
+        let draw = |set: ReplicaSet, seed: u64| set.iter().nth(seed as usize % set.len().max(1));
+        let first = draw(replicas, seed).unwrap_or(ReplicaId(1));
+        let second = draw(replicas.without(first), seed / replicas.len().max(1) as u64);
         Search {
             replicas,
-            first: replicas.iter().nth(nth).unwrap_or(ReplicaId(1)),
+            first,
+            second: second.unwrap_or(first),
             searches: false,
             spare: None,
+            trial: None,
             up: ReplicaSet::EMPTY,
             failed: ReplicaSet::EMPTY,
             asked: ReplicaSet::EMPTY,
             leader: None,
             former: None,
+            unfit: None,
             unheard: ReplicaSet::EMPTY,
         }
     }
@@ -82,11 +93,23 @@ impl Search {
         self.failed.insert(replica);
         self.unheard.remove(replica);
         self.spare.take_if(|spare| *spare == replica);
+        self.trial.take_if(|trial| *trial == replica);
+        if replica == self.home() {
+            // It may be far behind when it is back.
+            self.note_unfit(replica);
+        }
     }
 
     /// Its port has refused a packet. The connection may last for seconds, but nobody should count on an answer.
     pub fn doubt(&mut self, replica: ReplicaId) {
         self.failed.insert(replica);
+    }
+
+    /// Any other follower is better for queries than this one.
+    pub fn note_unfit(&mut self, replica: ReplicaId) {
+        if self.leader.is_none_or(|(_, leader)| leader != replica) {
+            self.unfit = Some(replica);
+        }
     }
 
     /// A connection was no longer wanted.
@@ -107,7 +130,7 @@ impl Search {
             return false;
         }
         if before.map(|(newest, _)| newest) != Some(ballot) {
-            self.unheard = ReplicaSet::EMPTY;
+            (self.unheard, self.unfit) = (ReplicaSet::EMPTY, None);
         }
         self.leader = Some((ballot, leader));
         let replaced = before
@@ -163,8 +186,42 @@ impl Search {
         }
     }
 
+    /// Whether another follower has the place of the one that the seed has chosen.
+    pub fn is_away_from_home(&self) -> bool {
+        // One whose status is wanted would stay connected, and keep the queries.
+        let leader = self.leader.map(|(_, leader)| leader);
+        let is_free = self.asked.iter().all(|asked| Some(asked) == leader);
+        is_free && self.is_led() && !self.lacks_spare() && !self.needed().contains(self.home())
+    }
+
+    pub fn trial(&self) -> Option<ReplicaId> {
+        self.trial
+    }
+
+    pub fn begin_trial(&mut self) {
+        self.trial = self.is_away_from_home().then(|| self.home());
+    }
+
+    pub fn end_trial(&mut self, is_fit: bool) {
+        let home = self.home();
+        let Some(trial) = self.trial.take() else {
+            return;
+        };
+        if trial == home && is_fit {
+            self.spare = (!self.searches).then_some(home);
+            self.former.take_if(|former| *former == home);
+            self.unfit.take_if(|unfit| *unfit == home);
+        } else {
+            self.note_unfit(trial);
+        }
+    }
+
     /// The replicas to which there should be connections.
     pub fn sought(&self) -> ReplicaSet {
+        self.needed().iter().chain(self.trial).collect()
+    }
+
+    fn needed(&self) -> ReplicaSet {
         let wanted = self.asked.iter().chain(self.unheard.iter());
         let leader = self.leader.map(|(_, leader)| leader);
         let mut sought: ReplicaSet = wanted.chain(leader).chain(self.spare).collect();
@@ -176,11 +233,16 @@ impl Search {
             return sought;
         }
         let may_answer = |each: &ReplicaId| !self.failed.contains(*each);
-        let others = || self.up.iter().filter(|each| self.former != Some(*each));
+        let is_in_use = |each: &ReplicaId| self.up.contains(*each) && self.trial != Some(*each);
+        let in_use = || self.in_turn().filter(is_in_use);
+        let others = || in_use().filter(|each| self.former != Some(*each));
         // A connection that is only doubted may turn out to be alive.
         let doubted = others().filter(|each| !may_answer(each));
         doubted.for_each(|each| sought.insert(each));
-        let mut next = others().chain(self.up.iter()).chain(self.in_turn());
+        let best = others()
+            .chain(in_use())
+            .filter(|each| self.unfit != Some(*each));
+        let mut next = best.chain(in_use()).chain(self.in_turn());
         while sought.iter().filter(may_answer).count() < SEARCHED {
             let Some(next) = next.find(may_answer) else {
                 // Any of the others may be back.
@@ -197,9 +259,17 @@ impl Search {
             .is_some_and(|(_, leader)| self.up.contains(leader))
     }
 
-    /// All replicas, beginning with that which is tried first.
+    /// The follower that these clients prefer. Each one is that for the same share of all seeds.
+    fn home(&self) -> ReplicaId {
+        match self.leader {
+            Some((_, leader)) if leader == self.first => self.second,
+            _ => self.first,
+        }
+    }
+
+    /// All replicas, beginning with that one.
     fn in_turn(&self) -> impl Iterator<Item = ReplicaId> {
-        let (first, all) = (self.first, self.replicas);
+        let (first, all) = (self.home(), self.replicas);
         let later = all.iter().filter(move |each| *each >= first);
         later.chain(all.iter().filter(move |each| *each < first))
     }
@@ -356,12 +426,48 @@ mod tests {
     }
 
     #[test]
+    fn each_follower_is_the_spare_of_as_many_connections() {
+        let mut connections = [0; 5];
+        for seed in 0..20 {
+            let mut search = Search::new(ReplicaSet::first(5), seed);
+            search.announced(ballot(1), ReplicaId(2));
+            search.connected(ReplicaId(2));
+            search.choose_spare();
+            (search.sought().iter()).for_each(|id| connections[usize::from(id.0) - 1] += 1);
+        }
+        assert_eq!(connections, [5, 20, 5, 5, 5]);
+    }
+
+    #[test]
+    fn an_inquiry_ends_with_the_same_follower_unless_that_was_silent() {
+        let mut search = search();
+        search.announced(ballot(1), ReplicaId(1));
+        (1..=5).for_each(|id| search.connected(ReplicaId(id)));
+        assert_eq!(search.sought(), set(&[1, 4]));
+        search.note_unfit(ReplicaId(4));
+        assert_eq!(search.sought(), set(&[1, 5]));
+    }
+
+    #[test]
+    fn no_follower_is_left_for_one_that_was_not_listed() {
+        for seed in 0..12 {
+            let mut search = Search::new(ReplicaSet::first(2), seed);
+            search.begin();
+            search.learn(ReplicaId(3));
+            search.announced(ballot(1), ReplicaId(1));
+            (1..=2).for_each(|id| search.connected(ReplicaId(id)));
+            assert!(!search.is_away_from_home(), "seed {seed}");
+        }
+    }
+
+    #[test]
     fn a_status_is_worth_a_connection() {
         let mut search = search();
         search.announced(ballot(1), ReplicaId(1));
         search.connected(ReplicaId(1));
         search.ask(ReplicaId(3));
         assert_eq!(search.sought(), set(&[1, 3]));
+        assert!(!search.is_away_from_home());
         search.ask(ReplicaId(5));
         assert_eq!(search.sought(), set(&[1, 3, 5]));
     }

@@ -5,6 +5,7 @@
 
 mod departures;
 mod footprint;
+mod homing;
 mod leader;
 mod learned;
 mod sending;
@@ -29,6 +30,7 @@ use crate::address::Address;
 use crate::driver::streams::OutStream;
 use crate::quic::Connection;
 pub use footprint::Footprint;
+use homing::Homing;
 use leader::News;
 
 /// The sessions are asked for more frames only if fewer bytes than this are queued for a replica. What remains in a
@@ -59,6 +61,7 @@ pub struct Core {
     doubts_from: Time,
     /// Whether these connections are listed among those that wait for a spare one.
     awaits_spare: bool,
+    homing: Homing,
     members: Vec<Option<Box<Member>>>,
     by_session: IdMap<SessionId, usize>,
     by_token: HashMap<u64, usize>,
@@ -94,6 +97,7 @@ impl Shared {
                 news: News::default(),
                 doubts_from: Time::default(),
                 awaits_spare: false,
+                homing: Homing::NEW,
                 members: Vec::new(),
                 by_session: IdMap::default(),
                 by_token: HashMap::new(),
@@ -183,6 +187,7 @@ impl Shared {
             }
         }
         let deadline = core.timers.first().map(|(at, _)| *at);
+        let deadline = deadline.into_iter().chain(core.homing.deadline()).min();
         let news = core.take_news();
         drop(core);
         self.share_news(news);
@@ -208,15 +213,7 @@ impl Shared {
     /// This connection to a replica can be used, and `out` leads to it.
     pub fn connected(self: &Arc<Shared>, replica: ReplicaId, connection: usize, out: OutStream) {
         let now = self.now();
-        self.change(|core| {
-            let was_up = core.replica(replica).connected(connection, out);
-            core.each(|member| member.session.on_connected(now, replica));
-            core.search.connected(replica);
-            core.seek();
-            if was_up && let Some(member) = core.members.iter_mut().flatten().next() {
-                member.reconnects += 1;
-            }
-        });
+        self.change(|core| core.connected(now, replica, connection, out));
     }
 
     pub fn disconnected(self: &Arc<Shared>, replica: ReplicaId, reason: String, refused: Refusal) {
@@ -245,7 +242,7 @@ impl Core {
             if state.up.is_some() {
                 member.session.on_connected(now, ReplicaId(id));
             }
-            if state.is_missed() {
+            if state.is_missed() || self.search.trial() == Some(ReplicaId(id)) {
                 member.session.on_doubted(now, ReplicaId(id));
             }
             if let Some((ballot, leader)) = state.announced {
@@ -262,6 +259,17 @@ impl Core {
         self.members[at] = Some(Box::new(member));
         self.note(at);
         at
+    }
+
+    fn connected(&mut self, now: Time, replica: ReplicaId, connection: usize, out: OutStream) {
+        let was_up = self.replica(replica).connected(connection, out);
+        self.each(|member| member.session.on_connected(now, replica));
+        self.search.connected(replica);
+        self.reach_home(now, replica);
+        self.seek();
+        if was_up && let Some(member) = self.members.iter_mut().flatten().next() {
+            member.reconnects += 1;
+        }
     }
 
     /// The client with this number, which has not left.
@@ -297,7 +305,10 @@ impl Core {
     /// Passes a message on to the session that it concerns.
     fn take(&mut self, now: Time, from: ReplicaId, message: ServerMessage) {
         let session = match &message {
-            ServerMessage::StatusReply(status) => return self.replica(from).answer_status(status),
+            ServerMessage::StatusReply(status) => {
+                self.judge_home(now, from, status);
+                return self.replica(from).answer_status(status);
+            }
             ServerMessage::TransferReply(_) | ServerMessage::MembersReply(_) => {
                 return self.replica(from).answer_order(message);
             }
@@ -313,8 +324,14 @@ impl Core {
                 self.close_again(from);
                 return self.tell(now, from, at, message);
             }
-            ServerMessage::Answers(Answers { token, .. })
-            | ServerMessage::Unanswered(Unanswered { token, .. }) => {
+            ServerMessage::Answers(Answers { token, applied, .. }) => {
+                let at = self.by_token.get(token).copied();
+                if at.is_some_and(|at| self.member(at).session.reads().is_for_any_replica()) {
+                    self.note_answer(now, *applied);
+                }
+                return self.tell(now, from, at, message);
+            }
+            ServerMessage::Unanswered(Unanswered { token, .. }) => {
                 let at = self.by_token.get(token).copied();
                 return self.tell(now, from, at, message);
             }
@@ -346,9 +363,13 @@ impl Core {
     /// Tells a session something, after which it may doubt that the leader is where it was.
     fn step(&mut self, now: Time, at: usize, step: impl FnOnce(&mut Session)) {
         let session = &mut self.member(at).session;
+        let asked = session.answering();
         step(session);
         if session.take_wish_for_others() {
             let leader = session.leader();
+            if let Some(silent) = asked.filter(|_| asked != session.answering()) {
+                self.search.note_unfit(silent);
+            }
             self.doubt_leader(now, leader);
         }
         self.note(at);
@@ -371,6 +392,7 @@ impl Core {
 
     /// Lets the sessions handle their timeouts.
     fn expire(&mut self, now: Time) {
+        self.expire_homing(now);
         while let Some((wake_at, at)) = self.timers.first().copied()
             && wake_at <= now
         {

@@ -20,6 +20,8 @@ struct Known {
     all: Vec<Weak<Shared>>,
     /// Those that wait for a spare connection.
     without_spare: VecDeque<Weak<Shared>>,
+    /// Those that wait to replace theirs, which is less urgent.
+    away_from_home: VecDeque<Weak<Shared>>,
 }
 
 impl Siblings {
@@ -106,15 +108,29 @@ impl Siblings {
         self.lock().without_spare.push_back(Arc::downgrade(clients));
     }
 
+    /// These connections would rather lead to another follower.
+    pub fn want_home(&self, clients: &Arc<Shared>) {
+        self.lock()
+            .away_from_home
+            .push_back(Arc::downgrade(clients));
+    }
+
     /// Whether anybody waits for a spare connection.
     pub fn lacks_spares(&self) -> bool {
-        !self.lock().without_spare.is_empty()
+        let known = self.lock();
+        !known.without_spare.is_empty() || !known.away_from_home.is_empty()
     }
 
     /// Whose turn it is to get a spare connection.
     pub fn next_without_spare(&self) -> Option<Arc<Shared>> {
         let mut known = self.lock();
-        std::iter::from_fn(|| known.without_spare.pop_front()).find_map(|next| next.upgrade())
+        let next = || {
+            known
+                .without_spare
+                .pop_front()
+                .or_else(|| known.away_from_home.pop_front())
+        };
+        std::iter::from_fn(next).find_map(|next| next.upgrade())
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {

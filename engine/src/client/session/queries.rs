@@ -84,7 +84,7 @@ impl Session {
     }
 
     /// The connected replica that gets the next queries.
-    pub(super) fn answering(&self) -> Option<ReplicaId> {
+    pub fn answering(&self) -> Option<ReplicaId> {
         match self.config.reads.is_for_any_replica() {
             true => self.routing.reader(),
             false => self.routing.reachable(),

@@ -76,11 +76,12 @@ impl Shared {
         });
     }
 
-    /// It is the turn of these connections to get a spare one.
+    /// It is the turn of these connections to get a spare one, or a better one.
     pub fn take_spare(self: &Arc<Shared>) {
         self.change(|core| {
             core.awaits_spare = false;
             core.search.choose_spare();
+            core.call_home(self.now());
             core.seek();
         });
     }
@@ -100,6 +101,9 @@ impl Shared {
         if news.lacks_spare {
             siblings.lack_spare(self);
         }
+        if news.wants_home {
+            siblings.want_home(self);
+        }
     }
 }
 
@@ -114,6 +118,8 @@ pub(super) struct News {
     pub is_lost: bool,
     /// There should be a spare connection.
     pub lacks_spare: bool,
+    /// It should lead to another follower.
+    pub wants_home: bool,
 }
 
 impl Core {
