@@ -34,6 +34,10 @@ const PACKETS_MIN: u64 = 10;
 const FLOOR_BYTES_MAX: u64 = 90_000;
 /// A connection may have at least this many packets in flight until the rate of its path is known.
 const PACKETS_FIRST: u64 = 44;
+/// On a shorter path, what single round trips show lets the window grow faster than slow start.
+const LONG_PATH_NS: u64 = 25_000_000;
+/// So much of a round trip may be due to the receiver.
+const ACK_DELAY_NS: u64 = 10_000_000;
 /// Two flights that are lost within this time have the same cause.
 const COLLAPSE_NS: u64 = 1_000_000_000;
 /// A path counts as congested for so long after the window was reduced.
@@ -242,12 +246,29 @@ impl Path {
             self.flow.note_full(now);
         }
         let bytes_min = (PACKETS_MIN * mtu).min(FLOOR_BYTES_MAX).max(2 * mtu);
-        let needed = self.flow.needed_bytes() as u64;
+        let needed = (self.flow.needed_bytes() as u64).max(self.grown(now, bytes, in_flight, mtu));
         self.window = match self.flow.has_rate() {
             _ if self.flow.is_draining() => bytes_min,
             true => needed.max(bytes_min),
             false => needed.max(self.window),
         };
+    }
+
+    /// The window that slow start would give, for as long as a long path shows no queue. What was measured lags behind by a round trip,
+    /// so by that alone the window would only grow by half in each.
+    fn grown(&self, now: Time, acked_bytes: u64, in_flight: u64, mtu: u64) -> u64 {
+        let shortest_ns = self.flow.shortest_latency_ns();
+        let has_queue =
+            now.since(self.newest_sent) > shortest_ns + (shortest_ns / 8).max(ACK_DELAY_NS);
+        // A path that holds only a few packets may be narrow rather than long.
+        let is_long = shortest_ns >= LONG_PATH_NS && in_flight >= PACKETS_MIN * mtu;
+        match is_long && !has_queue {
+            true => self
+                .window
+                .saturating_add(acked_bytes)
+                .min(2 * (in_flight + acked_bytes)),
+            false => 0,
+        }
     }
 }
 

@@ -249,3 +249,21 @@ fn a_long_path_is_busy_again_soon_after_an_outage() {
     let round_trips = (1..).find(|_| path.saturate(80).used > 0.5);
     assert!(round_trips <= Some(8), "{round_trips:?}");
 }
+
+#[test]
+fn the_window_of_a_long_path_nearly_doubles_in_a_round_trip_and_does_not_overshoot() {
+    for (mbit_per_s, expected) in [(200, 8), (20, 4)] {
+        let link = Link {
+            round_trip_ns: 80 * MS,
+            mbit_per_s,
+            ..LINK
+        };
+        let mut path = Bottleneck::new(link, 1);
+        let rounds = [(); 15].map(|()| path.saturate(80));
+        assert!(rounds[expected].used > 0.9, "{rounds:?}");
+        assert!(
+            rounds[1..].iter().all(|round| round.lost == 0.0),
+            "{rounds:?}"
+        );
+    }
+}
