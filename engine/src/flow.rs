@@ -134,6 +134,10 @@ impl Flow {
     }
 
     fn follow_jump(&mut self, now: Time, latency_ns: u64) {
+        if self.ramp_bytes > 0 {
+            // Values are meant to wait for a window that grows.
+            self.jump.postpone(now);
+        }
         let shortest_ns = self.latency.shortest_ns();
         let step_ns = shortest_ns.max(JUMP_NS_MIN);
         let Some(length_ns) = self.jump.observe(now, latency_ns, (shortest_ns, step_ns)) else {
@@ -391,5 +395,20 @@ mod tests {
         // A path that has become narrow does.
         settle(&mut flow, MIB, 1, 200_000);
         assert!(flow.window_bytes(4 * MIB) < MIB / 4);
+    }
+
+    #[test]
+    fn a_path_is_not_drained_while_its_link_still_grows() {
+        let drained_at_ms = [0, 1_500].map(|grows_until_ms| {
+            let mut flow = Flow::default();
+            flow.delivered(Time(0), VALUE_BYTES, 80 * MS);
+            (100..9_000).step_by(100).find(|ms| {
+                flow.ramp_bytes = usize::from(*ms <= grows_until_ms) * MIB;
+                flow.note_full(Time(ms * MS));
+                flow.delivered(Time(ms * MS), VALUE_BYTES, 300 * MS);
+                flow.is_draining()
+            })
+        });
+        assert_eq!(drained_at_ms, [Some(700), Some(2_100)]);
     }
 }

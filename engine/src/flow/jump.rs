@@ -53,6 +53,13 @@ impl Jump {
             .take_if(|_| has_lasted)
             .map(|rise| rise.shortest_ns)
     }
+
+    /// A rise counts only from now on.
+    pub fn postpone(&mut self, now: Time) {
+        if let Some(rise) = &mut self.rise {
+            (rise.at, rise.shortest_ns) = (now, u64::MAX);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -11,6 +11,8 @@ use crate::seams::RoundTrip;
 const WINDOWS_AHEAD: usize = 3;
 /// It has stopped growing if it has not gained a quarter in so many round trips, as in the start-up of BBR.
 const ROUND_TRIPS: u64 = 3;
+/// A window that has shrunk by this factor has met an outage, or is being drained.
+const COLLAPSE: usize = 8;
 
 #[derive(Clone, Debug, Default)]
 pub struct Ramp {
@@ -18,14 +20,22 @@ pub struct Ramp {
     grew_at: Time,
     /// The first window that is seen may have been as large for long.
     has_grown: bool,
+    has_collapsed: bool,
 }
 
 impl Ramp {
     /// Returns how many bytes may be under way in any case.
     pub fn observe(&mut self, now: Time, path: RoundTrip) -> usize {
-        if path.window_bytes > self.window_bytes + self.window_bytes / 4 {
-            self.has_grown = self.window_bytes > 0;
-            (self.window_bytes, self.grew_at) = (path.window_bytes, now);
+        if path.window_bytes < self.window_bytes / COLLAPSE {
+            (self.window_bytes, self.has_collapsed) = (path.window_bytes, true);
+        } else if path.window_bytes > self.window_bytes + self.window_bytes / 4 {
+            let before = std::mem::replace(&mut self.window_bytes, path.window_bytes);
+            // One that was drained comes back at one stroke, and its link is full.
+            let is_back = std::mem::take(&mut self.has_collapsed)
+                && path.window_bytes > before * COLLAPSE / 2;
+            if !is_back {
+                (self.has_grown, self.grew_at) = (before > 0, now);
+            }
         }
         let grows = now.since(self.grew_at) / ROUND_TRIPS < path.shortest_ns;
         match grows && path.shortest_ns > NEAR_NS {
@@ -55,6 +65,8 @@ mod tests {
             (500, 10, 0),
             (600, 200, 0),
             (700, 400, 1_200),
+            (2_000, 10, 0),
+            (2_100, 20, 60),
         ] {
             let bytes = ramp.observe(Time(ms * 1_000_000), path(100, window_bytes));
             assert_eq!(bytes, expected, "at {ms} ms");
