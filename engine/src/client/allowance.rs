@@ -13,6 +13,8 @@ pub struct Allowance {
     pub capacity: u64,
     /// How many may be sent: the capacity, or less after silence.
     pub sendable: u64,
+    /// Up to this, the capacity doubles with each round trip.
+    threshold: u64,
     /// Long commands that were answered and have not made the capacity grow yet.
     long_answers: u64,
 }
@@ -21,11 +23,17 @@ impl Allowance {
     pub const UNLIMITED: Allowance = Allowance {
         capacity: u64::MAX,
         sendable: u64::MAX,
+        threshold: 0,
         long_answers: 0,
     };
 
-    /// The leader has `accepted` so many commands and refused the next one. To send more would only get them refused again.
-    pub fn on_busy(&mut self, accepted: u64) {
+    /// The leader has `accepted` so many of the `outstanding` commands and refused the next one. To send more would only get them refused again.
+    pub fn on_busy(&mut self, accepted: u64, outstanding: u64) {
+        // A session that came last gets next to nothing, whatever its share is. So one refusal lastingly costs it half at most, as in TCP.
+        let wanted = outstanding.min(self.capacity);
+        if wanted > accepted.max(1) {
+            self.threshold = wanted / 2;
+        }
         self.capacity = accepted.max(1);
         (self.sendable, self.long_answers) = (self.capacity, 0);
     }
@@ -46,7 +54,8 @@ impl Allowance {
             let needed = self.capacity.min(ANSWERS_PER_GROWTH);
             (growth, self.long_answers) = (answers / needed, answers % needed);
         }
-        self.capacity = self.capacity.saturating_add(growth);
+        let doubled = self.capacity.saturating_add(count).min(self.threshold);
+        self.capacity = self.capacity.saturating_add(growth).max(doubled);
         // Up to the capacity, it doubles with each round trip.
         self.sendable = self.sendable.saturating_add(count).min(self.capacity);
     }
@@ -59,7 +68,7 @@ mod tests {
     #[test]
     fn what_silence_has_taken_comes_back_quickly_and_the_rest_slowly() {
         let mut allowance = Allowance::UNLIMITED;
-        allowance.on_busy(1_600);
+        allowance.on_busy(1_600, 2_000);
         allowance.on_silence(0);
         allowance.on_silence(800);
         let round_trips = [(); 5].map(|()| {
@@ -71,10 +80,22 @@ mod tests {
     }
 
     #[test]
+    fn a_session_of_which_nothing_was_taken_soon_has_half_of_what_it_wanted() {
+        let mut allowance = Allowance::UNLIMITED;
+        allowance.on_busy(0, 100);
+        allowance.on_busy(0, 100);
+        let round_trips = [(); 8].map(|()| {
+            allowance.on_answered(allowance.sendable, 0);
+            allowance.capacity
+        });
+        assert_eq!(round_trips, [2, 4, 8, 16, 32, 50, 54, 58]);
+    }
+
+    #[test]
     fn replies_to_single_commands_double_it_only_if_those_are_short() {
         for (capacity, bytes, expected) in [(32, 128, 64), (32, 1 << 18, 34), (3, 1 << 18, 4)] {
             let mut allowance = Allowance::UNLIMITED;
-            allowance.on_busy(capacity);
+            allowance.on_busy(capacity, capacity + 1);
             (0..capacity).for_each(|_| allowance.on_answered(1, bytes));
             assert_eq!(allowance.capacity, expected);
         }

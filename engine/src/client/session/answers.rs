@@ -136,7 +136,8 @@ impl Session {
                 self.rewind(refused.expected);
                 // An Open is refused for want of sessions, which says nothing about the room for commands.
                 if self.id().is_some() {
-                    self.allowance.on_busy(self.on_the_way());
+                    self.allowance
+                        .on_busy(self.on_the_way(), self.outstanding());
                 }
                 // Requests sent after the refused one will be refused because of the gap. That has been dealt with
                 // already.
