@@ -110,6 +110,10 @@ pub struct Tuning {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fragments: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub gso: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gro: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub thrift_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gather_us: Option<u64>,

@@ -49,14 +49,7 @@ impl ChaosPlan {
                 cache_bytes_max: Some(CACHE_BYTES_MAX),
                 // The cores are needed for everything else.
                 idle_spin_us: Some(0),
-                busy_poll: None,
-                driver: None,
-                cipher: None,
-                fragments: None,
-                thrift_us: None,
-                gather_us: None,
-                throttle_percent: None,
-                linger_us: None,
+                ..Tuning::default()
             },
             // Each client has one operation at a time.
             load: Load::closed(arguments.clients, arguments.clients),

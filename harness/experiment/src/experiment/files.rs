@@ -101,6 +101,8 @@ impl Plan {
                 driver: self.tuning.driver,
                 cipher: self.tuning.cipher,
                 fragments: self.tuning.fragments,
+                gso: self.tuning.gso,
+                gro: self.tuning.gro,
                 ..TransportTable::default()
             },
             metrics: MetricsTable::default(),

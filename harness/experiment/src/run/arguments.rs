@@ -121,6 +121,12 @@ pub struct RunArguments {
     /// Keep all packets as small as the network carries, instead of sending large ones in fragments under load
     #[arg(long)]
     pub no_fragments: bool,
+    /// Let replicas give the kernel one packet at a time, as on a machine without segmentation offload for UDP
+    #[arg(long)]
+    pub no_gso: bool,
+    /// Let replicas receive one packet at a time, as from a network card that combines none
+    #[arg(long)]
+    pub no_gro: bool,
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
@@ -193,6 +199,9 @@ impl RunArguments {
                 "--linger: only Synod's batches can linger; leave out this flag or --system",
             ));
         }
+        if (self.no_gso || self.no_gro) && self.driver == Some(DriverChoice::Quinn) {
+            return Err(usage("--driver quinn uses all offloads that the kernel has; leave out this flag, or --no-gso and --no-gro".to_owned()));
+        }
         if let Some(flag) = self
             .flag_for_our_replicas()
             .filter(|_| self.system.is_external())
@@ -211,6 +220,8 @@ impl RunArguments {
             ("--driver", self.driver.is_some()),
             ("--cipher", self.cipher.is_some()),
             ("--no-fragments", self.no_fragments),
+            ("--no-gso", self.no_gso),
+            ("--no-gro", self.no_gro),
             ("--no-thrift", self.no_thrift),
             ("--no-gathering", self.no_gathering),
             ("--no-throttling", self.no_throttling),
@@ -246,6 +257,8 @@ impl RunArguments {
                 driver: self.driver,
                 cipher: self.cipher,
                 fragments: self.no_fragments.then_some(false),
+                gso: self.no_gso.then_some(false),
+                gro: self.no_gro.then_some(false),
                 thrift_us: self.no_thrift.then_some(0),
                 gather_us: self.no_gathering.then_some(0),
                 linger_us: self.linger,
