@@ -54,6 +54,23 @@ def far_snapshot(runs):
     return {"behind for, s": summary(result["replica_gauges"]["3"]["longest_catch_up_us"] / 1e6 for result in results)}
 
 
+def far_outages(runs):
+    """An open load of 15 MB/s on paths of 80 ms."""
+    cases = [
+        ("the leader is cut off for 400 ms", "isolate 1 at 1s for 400ms"),
+        ("the leader dies", "kill 1 at 1s for 8s"),
+        ("all links fail for 3 s", "loss 100% at 1s for 3s"),
+    ]
+    figures, before = {}, len(runs.failures)
+    for name, fault in cases:
+        results = on_network(runs, WAN, ["--rate", 15_000, "--payload", 1024, "--leader", 1, "--fault", fault], seconds=10, warmup=2)
+        figures[f"{name}: p99, ms"] = summary(p99(result) / 1000 for result in results)
+        figures[f"{name}: mean latency, ms"] = summary(result["latency_us"]["mean"] / 1000 for result in results)
+        figures[f"{name}: elections"] = summary(result["elections"] for result in results)
+    runs.excuse_rate(before)
+    return figures
+
+
 def third(link):
     return "\n".join(f'links."{near}-3" = {{ {link} }}' for near in (1, 2))
 

@@ -27,7 +27,7 @@ sys.dont_write_bytecode = True
 from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from disk import disk, first_write
-from far import far_reads, far_returns, far_snapshot, stalling_disks
+from far import far_outages, far_reads, far_returns, far_snapshot, stalling_disks
 from gaps import absent_follower, gaps
 from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
 from paths import paths, random_paths
@@ -365,6 +365,7 @@ ROWS = [
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),
     ("partial", "links that become narrow, and a deaf leader", 5, partial_failures),
     ("far-failover", "the leader dies, on long paths", 6, far_failover),
+    ("far-outages", "links or the leader fail under an open load, on long paths", 5, far_outages),
     ("far-reads", "reads on long paths", 3, far_reads),
     ("far-returns", "a replica catches up over a long or narrow path", 8, far_returns),
     ("far-snapshot", "a replica fetches 410 MB of state over a long path", 5, far_snapshot),
