@@ -29,11 +29,14 @@ impl Allowance {
 
     /// The leader has `accepted` so many of the `outstanding` commands and refused the next one. To send more would only get them refused again.
     pub fn on_busy(&mut self, accepted: u64, outstanding: u64) {
-        // A session that came last gets next to nothing, whatever its share is. So one refusal lastingly costs it half at most, as in TCP.
-        let wanted = outstanding.min(self.capacity);
-        if wanted > accepted.max(1) {
-            self.threshold = wanted / 2;
-        }
+        // After a pause, the session that comes last gets next to nothing, whatever its share is. So it soon tries half of what it had.
+        // Under a lasting overload, sessions are at their capacity, and that hope fades with each refusal.
+        let is_sudden = outstanding < self.capacity / 2;
+        self.threshold = if is_sudden {
+            outstanding
+        } else {
+            self.threshold
+        } / 2;
         self.capacity = accepted.max(1);
         (self.sendable, self.long_answers) = (self.capacity, 0);
     }
@@ -80,10 +83,10 @@ mod tests {
     }
 
     #[test]
-    fn a_session_of_which_nothing_was_taken_soon_has_half_of_what_it_wanted() {
+    fn a_sudden_refusal_of_everything_costs_half_and_so_does_the_next_one() {
         let mut allowance = Allowance::UNLIMITED;
-        allowance.on_busy(0, 100);
-        allowance.on_busy(0, 100);
+        allowance.on_busy(0, 200);
+        allowance.on_busy(0, 200);
         let round_trips = [(); 8].map(|()| {
             allowance.on_answered(allowance.sendable, 0);
             allowance.capacity
