@@ -88,14 +88,26 @@ fn commands_of_a_mebibyte_outlive_their_leader() {
 #[test]
 fn flags_that_turn_a_rule_off_reach_the_files_of_the_replicas() {
     let (_turn, out) = (one_at_a_time(), directory());
-    let flags = ["--no-thrift", "--no-gathering", "--no-throttling"];
+    let flags = [
+        "--no-thrift",
+        "--no-gathering",
+        "--no-throttling",
+        "--no-gso",
+        "--no-gro",
+    ];
     let load = ["--seconds", "1", "--warmup", "0", "--outstanding", "8"];
     checked(
         &run_in(out.path(), &[&flags[..], &load].concat()),
         out.path(),
     );
     let file = std::fs::read_to_string(out.path().join("test/replica-2.toml")).expect("it is kept");
-    for line in ["thrift_us = 0", "gather_us = 0", "throttle_percent = 0"] {
+    for line in [
+        "thrift_us = 0",
+        "gather_us = 0",
+        "throttle_percent = 0",
+        "gso = false",
+        "gro = false",
+    ] {
         assert!(file.contains(line), "{line} is not in {file}");
     }
 }

@@ -200,7 +200,10 @@ impl RunArguments {
             ));
         }
         if (self.no_gso || self.no_gro) && self.driver == Some(DriverChoice::Quinn) {
-            return Err(usage("--driver quinn uses all offloads that the kernel has; leave out this flag, or --no-gso and --no-gro".to_owned()));
+            let why = "--driver quinn uses all offloads that the kernel has";
+            return Err(usage(format!(
+                "{why}; leave out this flag, or --no-gso and --no-gro"
+            )));
         }
         if let Some(flag) = self
             .flag_for_our_replicas()
