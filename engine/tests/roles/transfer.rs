@@ -287,16 +287,21 @@ fn the_fastest_of_those_that_keep_up_is_chosen_unless_another_one_is_preferred()
 #[test]
 fn a_follower_stands_soon_after_its_leader_has_stepped_down_unless_there_is_a_successor() {
     let (old, new) = (ballot(3, 2), ballot(4, 3));
-    for (other, elections) in [
-        (heartbeat(old, HeartbeatRole::Leaderless, 1), 1),
-        (heartbeat(new, HeartbeatRole::Candidate, 1), 0),
+    for (other, promised, elections) in [
+        (heartbeat(old, HeartbeatRole::Leaderless, 1), old, 1),
+        (heartbeat(new, HeartbeatRole::Candidate, 1), old, 0),
+        // Only the leader has heard of the successor so far.
+        (heartbeat(old, HeartbeatRole::Leaderless, 1), new, 0),
     ] {
         let (mut one, _) = follower();
         one.receive(3, other);
-        one.receive(2, heartbeat(old, HeartbeatRole::Leaderless, 1));
+        one.receive(2, heartbeat(promised, HeartbeatRole::Leaderless, 1));
         // Heartbeats overtake values.
         one.receive(2, accept(old, 2, 1, Value::new()));
         one.at(10).tick();
+        assert_eq!(one.count(metrics::ELECTIONS), elections);
+        // By now, a successor that was said to be gone would be overdue.
+        one.at(100).tick();
         assert_eq!(one.count(metrics::ELECTIONS), elections);
     }
 }
