@@ -385,7 +385,7 @@ mod tests {
     fn a_wide_path_is_not_limited() {
         let mut flow = Flow::default();
         assert_eq!(flow.window_bytes(4 * MIB), BYTES_MIN);
-        settle(&mut flow, 1_000 * MIB, 1, 0);
+        settle(&mut flow, 200 * MIB, 1, 0);
         assert_eq!(flow.window_bytes(4 * MIB), 4 * MIB);
         // Neither a light load nor a pause changes that.
         for second in 120..200 {

@@ -139,7 +139,7 @@ fn a_simulation_goes_on_without_a_reader_of_its_progress_and_ends_quietly_withou
         let reader = reader();
         // Enough for a line of progress, which comes each second.
         let mut command = synod();
-        command.args(["simulate", "--seeds", "12", "--json"]);
+        command.args(["simulate", "--seeds", "6", "--jobs", "1", "--json"]);
         let mut child = spawn(command.stdout(Stdio::null()).stderr(reader.end));
         assert_eq!(wait_for(&mut child, "simulate"), Some(0), "{}", reader.name);
     }

@@ -15,3 +15,4 @@ mod preferred_leaders;
 mod regressions;
 mod replicated;
 mod share;
+mod storms;

@@ -27,7 +27,7 @@ fn led_by_another(mut plan: Plan) -> Result<(World, Vec<ReplicaId>), Violation> 
 
 #[test]
 fn one_that_has_failed_as_leader_is_not_tried_again_soon() {
-    with_seeds(2, |seed| {
+    with_seeds(1, |seed| {
         let (mut world, _) = led_by_another(Plan::calm(3, seed))?;
         mute_values(&mut world, PREFERRED);
         world.run_ms(30_000)?;

@@ -1,12 +1,9 @@
 //! A cluster was away, and all clients of a busy machine return at once.
 
-#[expect(dead_code, reason = "the rest is for other scenarios")]
-mod scenario;
-
 use synod_simulator::swarm::{CallerPlan, Plan};
 use synod_simulator::world::World;
 
-use scenario::{MS, add_load, all_equal, leader};
+use crate::scenario::{MS, add_load, all_equal, leader};
 
 /// The replicas have just begun, on a machine that the clients keep busy as well. So the last clients wait much longer than
 /// an attempt takes by default.

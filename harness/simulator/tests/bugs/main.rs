@@ -51,7 +51,7 @@ const TESTS: [(&str, &[&str]); 5] = [
     ),
     (
         "synod-simulator",
-        &["synod_simulator", "checkers", "storms", "clusters"],
+        &["synod_simulator", "checkers", "clusters"],
     ),
     (
         "synod-linearizability",
