@@ -263,9 +263,11 @@ impl Programs {
         suffices: impl Fn(&str) -> bool,
     ) -> BTreeSet<String> {
         let mut failing = BTreeSet::new();
+        // A program that only just ends in time without a bug must not count as a find.
+        let cpu_seconds = PATIENCE.as_secs() * if switches.is_empty() { 1 } else { 2 };
         for target in self.tests[package] {
             let program = self.test_program(target);
-            let mut command = limited_test(program, switches, PATIENCE.as_secs());
+            let mut command = limited_test(program, switches, cpu_seconds);
             let output = command.arg(filter).output().expect("a test program starts");
             let text = String::from_utf8_lossy(&output.stdout);
             let names = text.lines().filter_map(|line| {
