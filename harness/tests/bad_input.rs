@@ -57,6 +57,10 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["run", "--replicas", "16"],
         &["'16'", "--replicas", "from 1 to 15"],
     ),
+    (
+        &["run", "--no-gro", "--driver", "quinn"],
+        &["--driver quinn", "--no-gro"],
+    ),
     (&["run", "--leader", "x"], &["'x'", "from 1 to 15"]),
     (&["run", "--leader", "4"], &["--leader 4", "from 1 to 3"]),
     (&["run", "--replicas", "-1"], &["'-1'", "from 1 to 15"]),
