@@ -4,6 +4,7 @@
 //! its window. So once a path has reordered, only time shows a loss, and that time covers the slowest packet (as in RACK, RFC 8985).
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use synod_engine::ids::Time;
 
@@ -20,7 +21,7 @@ const MEMORY_NS: u64 = 10_000_000_000;
 /// Of a connection that has taken a packet for lost.
 #[derive(Default)]
 pub struct Reordering {
-    /// The numbers of packets that were taken for lost, and when they were sent.
+    /// The numbers of packets that were taken for lost, in ascending order, and when they were sent.
     watched: VecDeque<(u64, Time)>,
     /// The longest round trip of an overtaken packet, in the current period and in the one before.
     longest_ns: [Option<u64>; 2],
@@ -57,16 +58,23 @@ impl Reordering {
         while self.watched.front().is_some_and(is_too_late) {
             self.watched.pop_front();
         }
-        self.watched.retain(|(number, sent_at)| {
-            let mut ranges = ack.ranges().take_while(|range| range.end > *number);
-            let has_arrived = ranges.any(|range| range.start <= *number);
-            let round_trip_ns = has_arrived.then(|| now.since(*sent_at));
-            self.longest_ns[0] = self.longest_ns[0].max(round_trip_ns);
-            !has_arrived
-        });
+        self.note_arrivals(now, ack.ranges());
         match has_lost {
             true => Some(Fate::Lost),
             false => self.watched.is_empty().then_some(Fate::Acked),
+        }
+    }
+
+    /// The other side decides how many `ranges` there are, so they are read only once. They come with the highest first.
+    fn note_arrivals(&mut self, now: Time, ranges: impl Iterator<Item = Range<u64>>) {
+        let mut ranges = ranges.peekable();
+        for at in (0..self.watched.len()).rev() {
+            let (number, sent_at) = self.watched[at];
+            while ranges.next_if(|range| range.start > number).is_some() {}
+            if ranges.peek().is_some_and(|range| range.contains(&number)) {
+                self.overtaken(now.since(sent_at));
+                self.watched.remove(at);
+            }
         }
     }
 }
@@ -87,5 +95,15 @@ mod tests {
             };
             assert_eq!(reordering.review(Time(1), &ack, 10), expected);
         }
+    }
+
+    #[test]
+    fn packets_between_the_ranges_remain_watched() {
+        let mut reordering = Reordering::default();
+        (0..12).for_each(|number| reordering.watch(number, Time(0)));
+        reordering.note_arrivals(Time(8), [30..40, 20..21, 9..11, 5..6, 1..3].into_iter());
+        let watched = reordering.watched.iter().map(|(number, _)| *number);
+        assert!(watched.eq([0, 3, 4, 6, 7, 8, 11]));
+        assert_eq!(reordering.wait_ns(), Some(9));
     }
 }
