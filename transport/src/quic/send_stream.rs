@@ -56,6 +56,11 @@ impl SendStream {
         self.chunks.is_empty()
     }
 
+    /// How many chunks are kept.
+    pub fn chunks(&self) -> u64 {
+        self.chunks.len() as u64
+    }
+
     /// How many bytes have never been sent.
     pub fn unsent_bytes(&self) -> u64 {
         self.end - self.sent_end

@@ -19,6 +19,8 @@ const TICKETS: u8 = u8::MAX;
 const FRAME_BYTES_MIN: usize = 1 + 1 + 8 + 4 + 1;
 /// A chunk is not cut into shorter pieces while an acknowledgement is still to come. Each piece costs memory that no window counts.
 const PIECE_BYTES_MIN: u64 = 512;
+/// Whole chunks may be shorter, until a stream has one for each so many bytes of its window. Their writer combines those that have to wait.
+const WINDOW_BYTES_PER_CHUNK: u64 = 256;
 /// The ids of so many streams of each kind have one byte.
 const STREAMS_MAX: u64 = 16;
 
@@ -142,8 +144,11 @@ impl Streams {
         let room = (self.credit - self.written).min(self.kept_max.saturating_sub(self.kept));
         let stream = find(&mut self.sending, id.into()).expect("the stream is open");
         let bytes = room.min(stream.room()).min(chunk.len() as u64);
-        let is_short = bytes < PIECE_BYTES_MIN.min(chunk.len() as u64);
-        if bytes == 0 || is_short && !stream.is_empty() {
+        let chunks_max = match bytes < chunk.len() as u64 {
+            true => 0,
+            false => self.kept_max / WINDOW_BYTES_PER_CHUNK,
+        };
+        if bytes == 0 || bytes < PIECE_BYTES_MIN && stream.chunks() > chunks_max {
             return 0;
         }
         stream.push(chunk.split_to(bytes as usize));

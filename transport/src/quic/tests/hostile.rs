@@ -230,6 +230,44 @@ fn credit_that_comes_byte_by_byte_is_not_used_so() {
 }
 
 #[test]
+fn a_window_is_not_filled_with_tiny_chunks() {
+    let mut pair = Pair::linked(OURS, 12, CALM);
+    let called = pair.ends[CALLED].ours();
+    called.widen(3, WINDOWS[0]);
+    let id = called.open(Dir::Uni).unwrap();
+    let write = |pair: &mut Pair| {
+        let called = pair.ends[CALLED].ours();
+        let taken = (0..).take_while(|_| called.write(id, &mut Bytes::from_static(b"ok")) > 0);
+        taken.count()
+    };
+    assert_eq!(write(&mut pair), 257);
+    pair.run(SECOND);
+    assert_eq!(write(&mut pair), 257, "the first ones were acknowledged");
+}
+
+#[test]
+fn keys_may_be_replaced_only_once_between_two_answers() {
+    for is_answered in [true, false] {
+        let mut pair = Pair::linked(OURS, 13, CALM);
+        for _ in 0..2 {
+            let caller = pair.ends[CALLER].ours().established();
+            caller.keys.renew(u64::MAX, true).unwrap();
+            say(&mut pair, &[0x01]);
+            if is_answered {
+                pair.run(SECOND / 10);
+            }
+        }
+        match &pair.ends[CALLED].lost {
+            None if is_answered => {}
+            Some(ConnectionError::TransportError(error)) if !is_answered => {
+                assert_eq!(error.code, Code::KEY_UPDATE_ERROR);
+            }
+            other => panic!("{is_answered}: {other:?}"),
+        }
+    }
+}
+
+#[test]
 fn only_the_first_acknowledgement_of_a_packet_is_worked_through() {
     let mut pair = Pair::linked(OURS, 8, CALM);
     say(&mut pair, &[0x02, 0, 0, 0, 0, 0x02, 1 << 20, 0, 0, 0]);
