@@ -189,7 +189,8 @@ pub fn memory_budget(limits: &Limits, peers: usize) -> Vec<(&'static str, u64)> 
         ("clients_queue_bytes_max", limits.clients_queue_bytes_max),
         ("clients_windows", 2 * limits.clients_window_bytes()),
         // The records of packets that were sent, and the pieces of streams that came early, are limited by the windows too.
-        ("clients_packets", limits.clients_window_bytes()),
+        // Those pieces may take twice their length.
+        ("clients_packets", 2 * limits.clients_window_bytes()),
         (
             "clients_unfinished_bytes_max",
             limits.clients_unfinished_bytes_max,

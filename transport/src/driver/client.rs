@@ -115,6 +115,7 @@ impl ClientStream {
                 };
             }
         }
+        self.input.release_packets(quic);
         Ok(None)
     }
 }

@@ -171,6 +171,13 @@ impl InStream {
         Ok(true)
     }
 
+    /// What has arrived has to wait. Each chunk of it could keep a whole train in memory, which no window counts.
+    pub fn release_packets(&mut self, quic: &mut Connection) {
+        if quic.release_packets(self.id) {
+            self.rest = Bytes::copy_from_slice(&self.rest);
+        }
+    }
+
     /// Takes the next chunk, if one has arrived.
     fn fill(&mut self, quic: &mut Connection) -> Result<bool, FrameReadError> {
         let chunk = quic.read(self.id);

@@ -331,6 +331,11 @@ impl Connection {
         self.streams().read(id)
     }
 
+    /// Copies the bytes of a stream out of their packets, until all have been read. Returns whether that begins now.
+    pub fn release_packets(&mut self, id: StreamId) -> bool {
+        self.streams().release_packets(id)
+    }
+
     fn streams(&mut self) -> &mut Streams {
         &mut self.established.as_mut().expect("it is connected").streams
     }

@@ -21,6 +21,8 @@ pub struct RecvStream {
     /// What can be read: these chunks, and then `tail`.
     ready: Queue<Bytes>,
     tail: Vec<u8>,
+    /// Everything is copied, until the reader has caught up.
+    is_copying: bool,
     /// The offset of the first gap, and the end of all that has come.
     ready_end: u64,
     end: u64,
@@ -48,6 +50,7 @@ impl RecvStream {
         RecvStream {
             ready: Queue::default(),
             tail: Vec::new(),
+            is_copying: false,
             ready_end: 0,
             end: 0,
             early: BTreeMap::new(),
@@ -92,7 +95,7 @@ impl RecvStream {
         data.advance(known as usize);
         self.ready_end += data.len() as u64;
         let is_short = data.len() < CHUNK_BYTES_MIN && !self.ready.is_empty();
-        if is_short || self.ready.len() >= READY_CHUNKS_MAX {
+        if is_short || self.is_copying || self.ready.len() >= READY_CHUNKS_MAX {
             return self.tail.extend_from_slice(&data);
         }
         if !self.tail.is_empty() {
@@ -134,6 +137,18 @@ impl RecvStream {
         Ok(())
     }
 
+    /// The reader has fallen behind, so no packet is kept from now on until it has caught up. Returns whether that is news.
+    #[cold]
+    pub fn release_packets(&mut self) -> bool {
+        if std::mem::replace(&mut self.is_copying, true) {
+            return false;
+        }
+        for at in 0..self.ready.len() {
+            self.ready[at] = Bytes::copy_from_slice(&self.ready[at]);
+        }
+        true
+    }
+
     /// Nothing is to come beyond this offset.
     pub fn finish(&mut self, offset: u64) {
         self.last_offset = Some(self.last_offset.map_or(offset, |last| last.min(offset)));
@@ -148,7 +163,10 @@ impl RecvStream {
             None if self.last_offset.is_some_and(|last| last <= self.ready_end) => {
                 return Err(Ended);
             }
-            None => return Ok(None),
+            None => {
+                self.is_copying = false;
+                return Ok(None);
+            }
         };
         self.window.consume(chunk.len());
         Ok(Some(chunk))
@@ -232,5 +250,22 @@ mod tests {
                 .flatten()
                 .eq(bytes)
         );
+    }
+
+    #[test]
+    fn a_reader_that_has_fallen_behind_keeps_no_packets_until_it_has_caught_up() {
+        let mut stream = RecvStream::new(1 << 20);
+        let train: Bytes = (0..=255).cycle().take(64_000).collect();
+        let is_kept = |stream: &mut RecvStream, at: usize| {
+            let data = train.slice(at..at + 600);
+            stream.insert(at as u64, data, 1 << 20).unwrap();
+            !train.is_unique()
+        };
+        assert!(is_kept(&mut stream, 0));
+        assert!(stream.release_packets() && !stream.release_packets());
+        assert!(!is_kept(&mut stream, 600));
+        let read = std::iter::from_fn(|| stream.read().unwrap()).flatten();
+        assert!(read.eq(train.slice(..1_200)));
+        assert!(is_kept(&mut stream, 1_200));
     }
 }

@@ -174,6 +174,11 @@ impl Streams {
         Ok(chunk)
     }
 
+    /// See [`RecvStream::release_packets`].
+    pub fn release_packets(&mut self, id: StreamId) -> bool {
+        find(&mut self.receiving, id.into()).is_some_and(RecvStream::release_packets)
+    }
+
     /// Takes in a part of `packet`.
     #[inline]
     pub fn receive(&mut self, part: &StreamPart<'_>, packet: &Bytes) -> Result<(), TransportError> {
