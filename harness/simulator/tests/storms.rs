@@ -40,6 +40,21 @@ fn a_slow_replica_that_stood_still_does_not_work_for_calls_that_were_given_up() 
     returned.unwrap_or_else(|violation| panic!("{violation}"));
 }
 
+/// The simulator's clients vanish as soon as all are connected. Those of a crowd may be silent for a minute.
+#[test]
+fn clients_that_were_killed_do_not_keep_their_successors_out() {
+    let mut world = World::new(slow(3, 1_000, 0));
+    let returned = leader(&mut world).and_then(|called| {
+        [1_000, 300].into_iter().try_for_each(|clients| {
+            world.call(clients, called);
+            world.run_until(25_000, "connection for each client", |world| {
+                world.callers_waiting() == 0
+            })
+        })
+    });
+    returned.unwrap_or_else(|violation| panic!("{violation}"));
+}
+
 fn slow(replicas: u8, clients: usize, handshake_ms: u64) -> Plan {
     let mut plan = Plan::calm(replicas, 1);
     plan.datagram_bytes = Some(1_452);

@@ -42,6 +42,10 @@ impl Clients {
         self.connections.get(&client).copied()
     }
 
+    pub fn ids(&self) -> impl Iterator<Item = ClientId> {
+        self.connections.keys().copied()
+    }
+
     pub fn connections(&self) -> Vec<usize> {
         self.connections.values().copied().collect()
     }

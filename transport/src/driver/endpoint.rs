@@ -23,6 +23,7 @@ use super::greeting::{Manners, peer_certificate};
 use super::links::Links;
 use super::reassembly::Reassembly;
 use super::received::{Packet, Received};
+use super::roll_call::RollCall;
 use crate::arrivals::Arrivals;
 use crate::calls::Calls;
 use crate::close::CloseCode;
@@ -83,6 +84,7 @@ pub struct Endpoint {
     burst: Burst,
     links: Links,
     clients: Clients,
+    roll_call: RollCall,
     arrivals: Arrivals,
     /// The maximum number of packets sent at once.
     packets_max: usize,
@@ -173,6 +175,7 @@ impl Endpoint {
             burst: Burst::default(),
             links,
             clients: Clients::default(),
+            roll_call: RollCall::new(now),
             arrivals: Arrivals::new(config.limits.clone(), Arc::clone(counters)),
             packets_max: config.limits.gso_packets_max,
             is_closing: false,
@@ -266,6 +269,7 @@ impl Endpoint {
         if !self.is_closing {
             self.dial_peers();
         }
+        self.call_roll();
         while let Some(at) = self.connections.next_event() {
             self.drive(at);
             // Its event may be of the last turn, whose output has left since.
@@ -313,6 +317,7 @@ impl Endpoint {
             self.connections.deadline(),
             self.links.deadline(self.now).filter(|_| !self.is_closing),
             self.next_entry(),
+            self.roll_call.deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }

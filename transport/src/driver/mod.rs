@@ -31,6 +31,7 @@ mod redundancy;
 mod refusals;
 mod renewals;
 mod reset_limit;
+mod roll_call;
 pub mod socket;
 pub mod streams;
 pub mod trains;

@@ -268,6 +268,14 @@ impl Connection {
         }
     }
 
+    /// The same, and the connection ends unless something comes within `timeout`.
+    pub fn demand_answer(&mut self, now: Instant, timeout: Duration) {
+        let now = self.time(now);
+        if let Some(established) = &mut self.established {
+            established.demand_answer(now, timeout);
+        }
+    }
+
     /// Asks for a sign of life that can be told from earlier ones, even if the window is full. There is none during the handshake.
     pub fn probe(&mut self) -> Option<Probe> {
         let established = self.established.as_mut()?;

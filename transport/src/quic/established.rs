@@ -51,6 +51,8 @@ pub struct Established {
     active_at: Time,
     is_answered: bool,
     idle_timeout_ns: u64,
+    /// How long the present silence may last: that timeout, or less if an answer was demanded.
+    silence_ns_max: u64,
     /// How long it may be silent before it shows that it is alive, and when it does so.
     keep_alive_ns: Option<u64>,
     ping_at: Option<Time>,
@@ -111,6 +113,7 @@ impl Established {
             settings.send_window,
         );
         let keep_alive_ns = settings.keep_alive.map(nanos);
+        let idle_timeout_ns = nanos(local.idle_timeout.min(remote.idle_timeout));
         let established = Established {
             keys,
             acks: Acks::new(nanos(local.ack_delay_max)),
@@ -131,7 +134,8 @@ impl Established {
             has_path_frames: false,
             active_at: now,
             is_answered: true,
-            idle_timeout_ns: nanos(local.idle_timeout.min(remote.idle_timeout)),
+            idle_timeout_ns,
+            silence_ns_max: idle_timeout_ns,
             keep_alive_ns,
             ping_at: keep_alive_ns.map(|ns| now.plus(ns)),
             closing: None,
@@ -172,7 +176,7 @@ impl Established {
 
     fn idle_at(&self) -> Time {
         self.active_at
-            .plus(self.idle_timeout_ns.max(self.patience_ns()))
+            .plus(self.silence_ns_max.max(self.patience_ns()))
     }
 
     fn patience_ns(&self) -> u64 {
@@ -206,6 +210,14 @@ impl Established {
     /// Asks for an acknowledgement, which shows both sides that the other one is alive.
     pub fn ping(&mut self) {
         self.is_ping_due = true;
+    }
+
+    /// The same with a time limit, unless the idle timeout comes first anyway.
+    pub fn demand_answer(&mut self, now: Time, timeout: Duration) {
+        if now.plus(nanos(timeout)) < self.active_at.plus(self.silence_ns_max) {
+            (self.active_at, self.silence_ns_max) = (now, nanos(timeout));
+            self.recovery.owe_probe();
+        }
     }
 
     /// Ends the connection, and tells the other side why.

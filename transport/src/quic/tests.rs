@@ -305,3 +305,17 @@ fn marks_of_routers_close_the_window_and_are_given_up_where_they_are_erased() {
         assert_eq!(after(makes, |_| None), (false, false));
     }
 }
+
+#[test]
+fn an_answer_that_is_demanded_shortens_only_that_silence() {
+    for (lost_percent, has_ended) in [(100, true), (0, false)] {
+        let mut pair = Pair::linked(OURS, 1, CALM);
+        pair.run(SECOND / 10);
+        pair.path.lost_percent = lost_percent;
+        pair.ends[CALLED].ours().demand_answer(pair.now, SECOND / 4);
+        pair.run(SECOND / 10);
+        pair.path.lost_percent = 100;
+        pair.run(SECOND);
+        assert_eq!(pair.ends[CALLED].lost.is_some(), has_ended);
+    }
+}

@@ -160,13 +160,31 @@ impl Endpoint {
             }
             Verdict::Refuse => {
                 self.counters.handshakes_refused.add(1);
-                self.counters.gateway_over_limit_clients.add(1);
+                self.note_full();
                 let transmit = self.connections.quic.refuse(incoming, &mut response);
                 self.respond(transmit, response);
             }
             Verdict::Ignore => self.let_wait(incoming),
         }
         false
+    }
+
+    /// A client is turned away, because there are too many.
+    pub(super) fn note_full(&mut self) {
+        self.counters.gateway_over_limit_clients.add(1);
+        self.roll_call.begin(self.now, self.clients.ids());
+    }
+
+    /// Asks the next clients for a sign of life. They have as long for it as a client that is in no crowd.
+    pub(super) fn call_roll(&mut self) {
+        for client in self.roll_call.take_due(self.now) {
+            if let Some(at) = self.clients.connection(client)
+                && let Some(connection) = self.connections.get_mut(at)
+            {
+                (connection.quic).demand_answer(self.now, endpoint::CLIENT_IDLE_TIMEOUT);
+                self.connections.note_output(at);
+            }
+        }
     }
 
     /// There is no place for this caller now. If it has proved its address, it may wait for one.

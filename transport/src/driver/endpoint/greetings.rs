@@ -163,7 +163,7 @@ impl Endpoint {
         mut input: InStream,
     ) -> Result<(), End> {
         let Some((id, granted_bytes)) = self.clients.add(at, &self.limits) else {
-            self.counters.gateway_over_limit_clients.add(1);
+            self.note_full();
             let times = &mut self.clients.return_times;
             let reason = times.turn_away(self.now, self.limits.clients_max);
             // It was no failure, so there is nothing to report here.

@@ -51,6 +51,7 @@ impl Established {
         }
         self.traffic.received_packets += 1;
         (self.active_at, self.is_answered) = (now, true);
+        self.silence_ns_max = self.idle_timeout_ns;
         self.ping_at = self.keep_alive_ns.map(|ns| now.plus(ns));
         let packet = packet.freeze();
         let (mut rest, mut needs_ack, mut has_ack) = (&packet[frames], false, false);
