@@ -23,6 +23,8 @@ const SHORT_MAX: u32 = 32;
 const _: () = assert!(SHORT_MAX < TRIAL.end);
 /// Between two handshakes while there are more. They then take about a tenth of the loop's time.
 const SPACING: Duration = Duration::from_millis(10);
+/// That does not apply for so long after a change of the leader or of the members. The clients that would stay are among the callers then.
+const RETURN: Duration = Duration::from_secs(2);
 /// Between the first handshakes of an unexpected crowd, so that a request meets one at most.
 const TRIAL_SPACING: Duration = Duration::from_millis(4);
 /// Between two handshakes with offenders. They then take a hundredth of the time, which hardly shows in a p99.
@@ -38,7 +40,8 @@ pub struct Churn {
     short: u32,
     /// The same for each network. Every entry has taken a handshake, which limits their number.
     short_of: HashMap<IpAddr, u32>,
-    /// Until when handshakes are spread out.
+    /// From when and until when handshakes are spread out.
+    from: Instant,
     until: Instant,
     next_at: Instant,
     crowd: Crowd,
@@ -53,6 +56,7 @@ impl Churn {
             counted_from: now,
             short: 0,
             short_of: HashMap::new(),
+            from: now,
             until: now,
             next_at: now,
             // A replica that starts expects one.
@@ -110,7 +114,8 @@ impl Churn {
     /// Only callers of offenders are left. Returns whether one of them has its turn. Either way, this counts as a handshake, so that the
     /// queue is not searched again at once.
     pub fn take_turn_of_offenders(&mut self, now: Instant) -> bool {
-        self.note_handshake(now);
+        self.crowd.note_handshake(now);
+        self.next_at = now + SPACING;
         let is_due = now >= self.next_offender_at;
         if is_due {
             self.next_offender_at = now + OFFENDER_SPACING;
@@ -120,12 +125,12 @@ impl Churn {
 
     /// Clients have a reason to come now.
     pub fn expect_crowd(&mut self, now: Instant) {
-        self.crowd = Crowd::expected(now);
+        (self.crowd, self.from) = (Crowd::expected(now), now + RETURN);
     }
 
     pub fn note_handshake(&mut self, now: Instant) {
         self.crowd.note_handshake(now);
-        if now < self.until {
+        if (self.from..self.until).contains(&now) {
             self.next_at = now + SPACING;
         } else if self.crowd.is_on_trial() {
             self.next_at = now + TRIAL_SPACING;
@@ -174,5 +179,20 @@ mod tests {
         assert!(!is_offender(later, 9, false), "without a flood");
         assert!(!is_offender(later, 10, true), "three of ten stay");
         assert!(!is_offender(start, 9, true), "just after the start");
+    }
+
+    #[test]
+    fn a_storm_does_not_slow_down_the_clients_that_follow_a_new_leader() {
+        let (start, host) = (Instant::now(), SocketAddr::from(([10, 0, 0, 1], 1)));
+        let mut churn = Churn::new(start);
+        churn.expect_crowd(start);
+        let is_held = [start, start + RETURN / 2, start + RETURN].map(|now| {
+            (0..SHORT_MAX).for_each(|_| churn.note_left(host, now, now, true));
+            churn.note_handshake(now);
+            let after_other = churn.holds_until(now).is_some();
+            churn.take_turn_of_offenders(now);
+            (after_other, churn.holds_until(now).is_some())
+        });
+        assert_eq!(is_held, [(false, true), (false, true), (true, true)]);
     }
 }
