@@ -2,6 +2,7 @@
 //! directions.
 
 mod callers;
+mod credentials;
 mod frames;
 mod greetings;
 
@@ -19,7 +20,7 @@ use super::churn::Churn;
 use super::clients::Clients;
 use super::connections::{Came, Connection, Connections, Stage};
 use super::end::End;
-use super::greeting::{Manners, peer_certificate};
+use super::greeting::Manners;
 use super::links::Links;
 use super::reassembly::Reassembly;
 use super::received::{Packet, Received};
@@ -31,15 +32,15 @@ use crate::counters::Counters;
 use crate::endpoint;
 use crate::handshake::{HandshakeError, Local};
 use crate::handshake_limiter::HandshakeLimiter;
-use crate::identity::{Identity, replica_name};
+use crate::identity::Identity;
 use crate::limits::Limits;
 use crate::paths::{PACKET_BYTES_MAX, Paths};
 use crate::quic;
 use crate::rate_limited_log::RateLimitedLog;
 use crate::seeded::Seed;
 use crate::socket_counters::packets_in;
-use crate::version::Role;
 use crate::{MTU_MIN, TransportConfig, TransportError};
+pub use credentials::Credentials;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, the socket is full, and such an answer may be
 /// lost.
@@ -94,31 +95,6 @@ pub struct Endpoint {
     /// messages about the former.
     log: RateLimitedLog,
     strangers: RateLimitedLog,
-}
-
-/// The configuration of QUIC that depends on the identity of this replica.
-pub struct Credentials {
-    pub identity: Identity,
-    pub accepting: ServerConfig,
-    pub dialling: ClientConfig,
-}
-
-impl Credentials {
-    /// Fails if nobody would accept the certificate.
-    pub fn new(
-        identity: Identity,
-        local: &Local,
-        counters: &Arc<Counters>,
-    ) -> Result<Credentials, TransportError> {
-        let replica = local.replica.expect("only replicas accept connections");
-        identity.expect_name(&replica_name(local.cluster, replica))?;
-        identity.expect_alive()?;
-        Ok(Credentials {
-            accepting: endpoint::accepting_config(&identity, local.version, counters)?,
-            dialling: endpoint::dialling_config(&identity, (Role::Peer, local.version))?,
-            identity,
-        })
-    }
 }
 
 impl Endpoint {
@@ -363,39 +339,6 @@ impl Endpoint {
     /// Whether the other sides of all closed connections know.
     pub fn is_closed(&self) -> bool {
         self.connections.is_empty()
-    }
-
-    /// Uses other certificates for new connections.
-    pub fn renew(&mut self, credentials: Credentials) {
-        self.accepting = credentials.accepting;
-        let accepting = Some(Arc::new(self.accepting.clone()));
-        self.connections.quic.set_server_config(accepting);
-        self.dialling = credentials.dialling;
-        self.identity = credentials.identity;
-        self.close_revoked();
-    }
-
-    /// Closes every connection whose certificate has been revoked.
-    pub fn close_revoked(&mut self) {
-        let revoked = self.identity.revoked();
-        if revoked.is_empty() {
-            return;
-        }
-        let established =
-            |connection: &Connection| matches!(connection.stage, Stage::Peer(_) | Stage::Client(_));
-        for at in self.all(established) {
-            let connection = self.connections.get(at).expect("it was listed");
-            let Some(leaf) = peer_certificate(&connection.quic) else {
-                continue;
-            };
-            if let Some(fingerprint) = revoked.find(&leaf) {
-                self.counters.revoked_connections.add(1);
-                let reason = format!("the certificate is revoked, as {fingerprint}");
-                let address = connection.quic.remote_address();
-                tracing::warn!("the connection to {address} is closed: {reason}");
-                self.close_one(at, End::Closed(CloseCode::Revoked, reason));
-            }
-        }
     }
 
     fn all(&self, which: impl Fn(&Connection) -> bool) -> Vec<usize> {

@@ -140,10 +140,8 @@ impl DirectNetwork {
         for address in self.socket.take_refusals() {
             self.endpoint.refused(address);
         }
-        match self.renewals.take() {
-            Some(Some(credentials)) => self.endpoint.renew(credentials),
-            Some(None) => self.endpoint.close_revoked(),
-            None => {}
+        if let Some(credentials) = self.renewals.take() {
+            self.endpoint.renew(credentials);
         }
         self.look_up(now);
         self.endpoint.process();

@@ -36,15 +36,15 @@ impl Renewals {
         }
     }
 
-    /// Whether there is something to do for the loop: either to use new certificates, or only to look for revoked ones.
-    pub fn take(&self) -> Option<Option<Credentials>> {
+    /// The new certificates, if there are any.
+    pub fn take(&self) -> Option<Credentials> {
         // One load without a lock in most turns.
         if !self.news.load(Ordering::Acquire) {
             return None;
         }
         let mut state = self.lock();
         self.news.store(false, Ordering::Release);
-        Some(state.credentials.take())
+        state.credentials.take()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -63,12 +63,8 @@ impl Renewable for Renewals {
         Ok(())
     }
 
-    /// Has the loop close connections whose certificate is revoked.
-    fn close_revoked(&self) {
-        if !self.identity().revoked().is_empty() {
-            self.news.store(true, Ordering::Release);
-        }
-    }
+    /// There are none: the loop checks all connections with each renewal, and later ones at the end of their handshakes.
+    fn close_revoked(&self) {}
 
     fn identity(&self) -> Identity {
         self.lock().identity.clone()

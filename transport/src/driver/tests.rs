@@ -412,3 +412,16 @@ fn peers_do_not_wait_in_line_with_other_callers() {
     let ports = [(); 3].map(|()| next().expect("all get something").destination.port());
     assert_eq!(ports, [7_000, 7_000, 9]);
 }
+
+#[test]
+fn a_certificate_that_is_revoked_at_any_step_of_a_handshake_gets_no_link() {
+    for (at, step) in (0..8).flat_map(|step| [(0, step), (1, step)]) {
+        let mut world = World::new(2, 1);
+        world.run(step * world.path.delay, false);
+        world.revoke(at, 1 - at);
+        for _ in 0..10 {
+            world.run(world.path.delay, false);
+            assert_eq!(world.endpoint(at).links_up(), 0, "{at}, step {step}");
+        }
+    }
+}

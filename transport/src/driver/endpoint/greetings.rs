@@ -98,6 +98,7 @@ impl Endpoint {
                         return Ok(());
                     };
                     self.link_up(at, connection, greeted);
+                    self.expect_unrevoked(connection)?;
                 }
                 Stage::ClientHello(greeting, identity, _) => {
                     let Some(stream) = greeting.advance(quic, &self.manners(quic))? else {
@@ -105,6 +106,7 @@ impl Endpoint {
                     };
                     let identity = std::mem::take(identity);
                     self.serve_client(at, connection, identity, stream)?;
+                    self.expect_unrevoked(connection)?;
                 }
                 Stage::Peer(streams) => {
                     let frame_bytes_max = self.limits.frame_bytes_max;

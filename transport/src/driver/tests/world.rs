@@ -137,17 +137,25 @@ impl World {
         self.replicas[at].endpoint = None;
     }
 
+    /// One replica revokes the certificate of another one.
+    pub fn revoke(&mut self, at: usize, whom: usize) {
+        let list = self.directory.path().join("revoked.txt");
+        std::fs::write(&list, self.identity(whom).fingerprint().to_string()).expect("written");
+        let revoked = crate::Revoked::read(&list).expect("a list");
+        self.endpoint(at).revoke(revoked);
+    }
+
+    fn identity(&self, at: usize) -> Identity {
+        let directory = self.directory.path();
+        let file = |end| directory.join(format!("replica-{}.{end}", at + 1));
+        Identity::load(&directory.join("ca.pem"), &file("pem"), &file("key")).expect("an identity")
+    }
+
     pub fn start(&mut self, at: usize) {
         self.start_with(at, |_| {});
     }
 
     pub fn start_with(&mut self, at: usize, change: impl FnOnce(&mut TransportConfig)) {
-        let file = |end: &str| {
-            self.directory
-                .path()
-                .join(format!("replica-{}.{end}", at + 1))
-        };
-        let ca = self.directory.path().join("ca.pem");
         let peers = (0..self.replicas.len()).filter(|peer| *peer != at);
         let mut config = TransportConfig {
             cluster: CLUSTER,
@@ -157,7 +165,7 @@ impl World {
             listen: address(at),
             peers: peers.map(|at| (id(at), address(at).into())).collect(),
             resolver: Resolver::default(),
-            identity: Identity::load(&ca, &file("pem"), &file("key")).expect("an identity"),
+            identity: self.identity(at),
             mtu_max: 65_000,
             limits: self.limits.clone(),
             terms: Terms::default(),
