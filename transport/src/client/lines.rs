@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 use quinn_proto::{ConnectionHandle, Transmit};
 use synod_engine::ids::ReplicaId;
 
+use super::closed_ports::ClosedPorts;
 use super::keep_alive::{LOOK_EVERY, on_tick};
 use super::line::{Line, Scratch};
 use super::orders::Call;
 use super::shared::Shared;
+use crate::address::same;
 use crate::counters::FragmentCounters;
 use crate::driver::connections::{Came, Connection, Connections};
 use crate::driver::end::End;
@@ -50,6 +52,7 @@ pub struct Lines {
     calls: HashMap<u64, usize>,
     /// How many of those go to each replica. Spare ones and those to a former leader say nothing about the load on the others.
     calls_to: HashMap<ReplicaId, usize>,
+    closed_ports: ClosedPorts,
     paths: Paths,
     reassembly: Reassembly,
     pub counters: FragmentCounters,
@@ -82,6 +85,7 @@ impl Lines {
             unread: VecDeque::new(),
             calls: HashMap::new(),
             calls_to: HashMap::new(),
+            closed_ports: ClosedPorts::default(),
             paths,
             reassembly: Reassembly::default(),
             counters: FragmentCounters::default(),
@@ -181,12 +185,14 @@ impl Lines {
 
     /// The port at this address has refused a datagram, or so it seems.
     pub fn refused(&mut self, address: SocketAddr) {
-        let plain = |address: SocketAddr| (address.ip().to_canonical(), address.port());
-        let all = self.connections.iter();
-        let refused = all.filter(|(_, each)| plain(each.quic.remote_address()) == plain(address));
-        let unanswered = refused.filter(|(_, each)| each.stage.doubt());
-        for at in unanswered.map(|(at, _)| at).collect::<Vec<_>>() {
-            self.close_one(at, HandshakeError::Absent.into());
+        let is_there = |each: &Connection<Line>| same(each.quic.remote_address(), address);
+        let all = self.connections.iter().filter(|(_, each)| is_there(each));
+        let all = || all.map(|(at, _)| at).collect();
+        for at in self.closed_ports.report(self.now, address, all) {
+            let connection = self.connections.get(at);
+            if connection.is_some_and(|each| is_there(each) && each.stage.doubt()) {
+                self.close_one(at, HandshakeError::Absent.into());
+            }
         }
     }
 
@@ -209,6 +215,7 @@ impl Lines {
             Ok(begun) => {
                 let (ConnectionHandle(at), timeout) = (begun.0, to.local.timeout);
                 self.calls.insert(call.number, at);
+                self.closed_ports.note_call(now, to.address, at);
                 *others += 1;
                 let line = Line::new(call, socket);
                 let connection = self.connections.insert(now, begun, settings, line);

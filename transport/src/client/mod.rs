@@ -5,6 +5,7 @@
 //! leader becomes known within one round trip.
 
 mod arrived;
+mod closed_ports;
 mod connection;
 mod connections;
 mod detached;

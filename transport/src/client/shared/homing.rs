@@ -121,6 +121,7 @@ impl Core {
             let leader = self.search.leader().map(|(_, leader)| leader);
             let is_fit = status.applied >= goal && status.leader == leader && !status.leading;
             if is_fit {
+                // For the sessions, the connection is only ready now.
                 self.each(|member| member.session.on_connected(now, from));
             }
             self.end_homing(now, is_fit);
