@@ -13,6 +13,8 @@ mod longest_idle;
 mod rank;
 mod snapshot;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -46,9 +48,9 @@ pub const REPLY_BYTES_MAX: usize = 256 << 20;
 pub struct Sessions {
     table: IdMap<SessionId, Session>,
     ranks: Ranks,
-    /// Some sessions were active since they were ranked. The order is rarely needed, and to keep it would move a session in a
+    /// The sessions that were active since they were ranked. The order is rarely needed, and to keep it would move a session in a
     /// tree for each request, so it is brought up to date on demand.
-    has_outdated_ranks: bool,
+    outdated: BTreeSet<SessionId>,
     reply_bytes: usize,
     longest_idle: LongestIdle,
     walk: Walk,
@@ -229,15 +231,11 @@ impl Sessions {
         self.ranks.after(after)
     }
 
-    /// Takes one pass over the table if any session was active since the last time.
     fn update_ranks(&mut self) {
-        if !std::mem::take(&mut self.has_outdated_ranks) {
-            return;
-        }
-        for (id, session) in &mut self.table {
-            if let Some(before) = session.outdated_rank.take() {
-                self.ranks.replace(before, session.rank(*id));
-            }
+        for id in std::mem::take(&mut self.outdated) {
+            let session = self.table.get_mut(&id).expect("only open ones are listed");
+            let before = session.outdated_rank.take().expect("it was active");
+            self.ranks.replace(before, session.rank(id));
         }
     }
 
@@ -280,8 +278,10 @@ impl Sessions {
             return ApplyOutcome::Skipped;
         }
         session.save_to(&mut self.walk, id);
-        session.outdated_rank = Some(session.listed_rank(id));
-        self.has_outdated_ranks = true;
+        if session.outdated_rank.is_none() {
+            session.outdated_rank = Some(session.rank(id));
+            self.outdated.insert(id);
+        }
         session.active = slot;
         self.longest_idle.note(slot, id);
         let cached = session.reply_bytes;
@@ -368,6 +368,7 @@ impl Sessions {
     fn remove(&mut self, id: SessionId) {
         let mut session = self.table.remove(&id).expect("only open ones are removed");
         self.ranks.remove(session.listed_rank(id));
+        self.outdated.remove(&id);
         session.save_to(&mut self.walk, id);
         self.reply_bytes -= session.reply_bytes;
     }
@@ -378,7 +379,7 @@ impl Default for Sessions {
         Sessions {
             table: IdMap::default(),
             ranks: Ranks::default(),
-            has_outdated_ranks: false,
+            outdated: BTreeSet::new(),
             reply_bytes: 0,
             longest_idle: LongestIdle::default(),
             walk: SnapshotWalk::new(0),

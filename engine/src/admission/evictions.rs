@@ -10,6 +10,9 @@ use crate::sessions::{Rank, SESSIONS_MAX, Sessions};
 pub const ABSENCE_NS: u64 = 3_000_000_000;
 /// After this time it may make room for anybody, even for an owner that has more sessions than its own.
 const LONG_ABSENCE_NS: u64 = 600_000_000_000;
+/// A search goes on where it has stopped for so long. Idle clients that are connected come first, and there may be thousands of them.
+/// An absence may be noticed that much later.
+const SEARCH_NS: u64 = 100_000_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Evictions {
@@ -19,17 +22,19 @@ pub struct Evictions {
     since: Option<Time>,
     /// Sessions whose eviction was admitted but not yet applied.
     under_way: HashSet<SessionId>,
-    /// How far the sessions of each owner were looked through in this turn.
+    /// How far the sessions of each owner were looked through.
     searches: HashMap<Owner, Search>,
     /// The same for all sessions, in search of one whose client has been away for long.
     long_away: Option<Rank>,
+    /// When these searches begin again.
+    searches_end: Time,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Search {
     /// Up to here, nobody else is away.
     away: Option<Rank>,
-    /// Up to here, every session is about to go.
+    /// Up to here, every session is about to go. That only holds for one turn, since new ones come first.
     any: Option<Rank>,
 }
 
@@ -41,7 +46,7 @@ impl Evictions {
 
     /// Chooses the session that goes when `opener` opens another one: the first of the largest owner whose client is away, or else any
     /// whose client has been away for long. Failing that, an owner with more sessions than the opener loses one in any case. Each search
-    /// looks at a session once per turn.
+    /// for an absent client looks at a session once in [`SEARCH_NS`].
     pub fn choose(
         &mut self,
         now: Time,
@@ -50,6 +55,10 @@ impl Evictions {
         is_connected: impl Fn(SessionId) -> bool,
     ) -> Option<Rank> {
         let since = *self.since.get_or_insert(now);
+        if now >= self.searches_end {
+            self.searches.clear();
+            (self.long_away, self.searches_end) = (None, now.plus(SEARCH_NS));
+        }
         let largest = sessions.largest_owner(opener);
         let search = self.searches.entry(largest).or_default();
         let is_away = |session, absence_ns| {
@@ -98,16 +107,15 @@ impl Evictions {
 
     /// Starts afresh for a new leadership. Clients that left this replica may have worked with another one since.
     pub fn forget_admitted(&mut self) {
-        self.since = None;
+        (self.since, self.searches_end) = (None, Time(0));
         self.left.clear();
         self.under_way.clear();
     }
 
     pub fn end_turn(&mut self, now: Time, sessions: &Sessions) {
         self.since.get_or_insert(now);
-        if !self.searches.is_empty() {
-            self.searches.clear();
-            self.long_away = None;
+        if now < self.searches_end {
+            (self.searches.values_mut()).for_each(|search| search.any = None);
         }
         if self.left.len() > SESSIONS_MAX {
             self.left
@@ -137,8 +145,10 @@ mod tests {
             looks.set(looks.get() + 1);
             true
         };
-        let choose =
-            |opener| evictions.choose(Time(0), Owner(opener), &mut state.sessions, is_connected);
+        let choose = |nth| {
+            evictions.end_turn(Time(nth), &state.sessions);
+            evictions.choose(Time(nth), Owner(nth), &mut state.sessions, is_connected)
+        };
         let chosen: HashSet<_> = (2..12)
             .filter_map(choose)
             .map(|rank| rank.session)

@@ -85,7 +85,7 @@ pub const BUGS: &[Bug] = &[
         EXACTLY_ONCE,
         &[edit(
             "engine/src/sessions.rs",
-            "«session.save_to(&mut self.walk, id);» session.outdated_rank",
+            "«session.save_to(&mut self.walk, id);» if session.outdated_rank",
             "",
         )],
     ),
