@@ -32,11 +32,10 @@ impl Allowance {
         // After a pause, the session that comes last gets next to nothing, whatever its share is. So it soon tries half of what it had.
         // Under a lasting overload, sessions are at their capacity, and that hope fades with each refusal.
         let is_sudden = outstanding < self.capacity / 2;
-        self.threshold = if is_sudden {
-            outstanding
-        } else {
-            self.threshold
-        } / 2;
+        self.threshold = match is_sudden {
+            true => outstanding / 2,
+            false => self.threshold / 2,
+        };
         self.capacity = accepted.max(1);
         (self.sendable, self.long_answers) = (self.capacity, 0);
     }

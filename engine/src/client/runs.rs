@@ -171,6 +171,11 @@ impl Runs {
         Some(run.submitted.plus(deadline_ns))
     }
 
+    /// The end of the run that has this outstanding command.
+    pub fn end_of(&self, command: CommandNumber) -> CommandNumber {
+        self.runs[self.runs.partition_point(|run| run.end() <= command)].end()
+    }
+
     /// A request that starts with command `first`, and the number of commands in it.
     pub fn request(&self, session: SessionId, first: CommandNumber) -> (Frame, u32) {
         self.frame(first, |count| {

@@ -387,9 +387,14 @@ impl Session {
     }
 
     fn has_request_to_send(&self) -> bool {
-        let sent = self.on_the_way();
-        let has_room = sent < self.allowance.sendable && (sent == 0 || !self.probing);
-        self.cursor < self.runs.next() && has_room
+        self.cursor < self.runs.next() && (self.on_the_way() == 0 || self.may_send_more())
+    }
+
+    /// A run is refused as a whole, so room for its first command is not enough.
+    fn may_send_more(&self) -> bool {
+        let fits =
+            |end: CommandNumber| end.0 - self.runs.acknowledged().0 <= self.allowance.sendable;
+        !self.probing && (fits(self.runs.next()) || fits(self.runs.end_of(self.cursor)))
     }
 
     fn next_request(&mut self, session: SessionId) -> Frame {

@@ -1,5 +1,6 @@
 //! A client whose replicas send it away.
 
+mod busy;
 mod overtaking;
 mod silence;
 
