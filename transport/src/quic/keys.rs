@@ -146,12 +146,12 @@ impl Keys {
             let reason = "a packet has reserved bits, or no frames";
             return Err(violation(TransportErrorCode::PROTOCOL_VIOLATION, reason));
         }
+        // New keys take many times as long as a packet. The other side has to wait for an acknowledgement with the current ones.
+        if is_next && self.spare.previous.is_some() && self.next_number == self.first_sent {
+            let reason = "keys were replaced before they were acknowledged";
+            return Err(violation(TransportErrorCode::KEY_UPDATE_ERROR, reason));
+        }
         if is_next {
-            // New keys take many times as long as a packet. The other side has to wait for an acknowledgement with the current ones.
-            if self.spare.previous.is_some() && self.next_number == self.first_sent {
-                let reason = "keys were replaced before they were acknowledged";
-                return Err(violation(TransportErrorCode::KEY_UPDATE_ERROR, reason));
-            }
             self.replace();
         }
         if is_current || is_next {

@@ -98,6 +98,7 @@ impl Endpoint {
                         return Ok(());
                     };
                     self.link_up(at, connection, greeted);
+                    // A link that is closed is dialled again, unlike a call. None of its frames has been read.
                     self.expect_unrevoked(connection)?;
                 }
                 Stage::ClientHello(greeting, identity, _) => {
