@@ -57,7 +57,8 @@ impl Allowance {
             (growth, self.long_answers) = (answers / needed, answers % needed);
         }
         let doubled = self.capacity.saturating_add(count).min(self.threshold);
-        self.capacity = self.capacity.saturating_add(growth).max(doubled);
+        // A run that is longer than the capacity is sent by itself. Its reply shows that there was room for it.
+        self.capacity = self.capacity.saturating_add(growth).max(doubled).max(count);
         // Up to the capacity, it doubles with each round trip.
         self.sendable = self.sendable.saturating_add(count).min(self.capacity);
     }
@@ -101,5 +102,13 @@ mod tests {
             (0..capacity).for_each(|_| allowance.on_answered(1, bytes));
             assert_eq!(allowance.capacity, expected);
         }
+    }
+
+    #[test]
+    fn there_is_room_for_as_many_commands_as_were_answered_at_once() {
+        let mut allowance = Allowance::UNLIMITED;
+        allowance.on_busy(0, 160);
+        allowance.on_answered(160, 0);
+        assert_eq!(allowance.sendable, 160);
     }
 }
