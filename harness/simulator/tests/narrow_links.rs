@@ -74,6 +74,8 @@ fn a_link_that_carries_less_than_the_load_is_kept_busy_with_values_that_are_new(
 fn every_client_gets_its_turn_whatever_the_size_of_its_requests() {
     let sized = |window, value_bytes| ClientPlan {
         window,
+        // A command may have two values, and a request has to fit 512 KiB.
+        run: 2,
         value_bytes,
         ..EAGER
     };
