@@ -42,6 +42,24 @@ def crowd(runs):
     return figures
 
 
+def overload(runs):
+    """Clients that want twice what the leader takes in. What it refuses has been sent in vain."""
+    (results,) = runs.several([*shared_connections(64, 32_768), "--payload", 1024], seconds=3, warmup=1)
+    return {
+        "sent again, %": summary(100 * result["client_counters"]["resent"] / result["acknowledged_total"] for result in results),
+        "p99, ms": summary(p99(result) / 1000 for result in results),
+    }
+
+
+def crowd_failover(runs):
+    """The leader of 10,000 connections is dead for five seconds. The run has to outlast their return: clients that connect and
+    leave at once are taken for a storm."""
+    flags, before = ["--clients", 10_000, "--connections", 10_000, "--rate", 1000], len(runs.failures)
+    (results,) = runs.several([*flags, "--fault", "kill leader at 2s for 5s"], seconds=20, warmup=1)
+    runs.excuse_rate(before)
+    return {"p99, ms": summary(p99(result) / 1000 for result in results), "client CPU per command, us": summary(map(client_cpu, results))}
+
+
 def idle(runs):
     """What 10,000 connections cost that have next to nothing to say, beyond what four do. There is one replica, since clients of
     a cluster take minutes to make their spare connections."""

@@ -29,7 +29,7 @@ from bound import bound
 from disk import disk, first_write
 from far import far_outages, far_reads, far_returns, far_snapshot, stalling_disks
 from gaps import absent_follower, gaps
-from many_clients import crowd, greedy, held, idle, many_clients, probes, returns, shared_connections
+from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients, overload, probes, returns, shared_connections
 from paths import paths, random_paths
 from reference import reference
 from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
@@ -349,6 +349,8 @@ ROWS = [
     ("sessions", "loopback, clients that share connections", 3, lambda runs: many_clients(runs, shared_connections)),
     ("reference", "loopback, against the commit that set the targets", 12, reference),
     ("crowd", "loopback, 10,000 clients, 20,000 commands/s", 4, crowd),
+    ("crowd-failover", "loopback, the leader of 10,000 connections dies", 3, crowd_failover),
+    ("overload", "loopback, 64 clients want twice what the leader takes in", 1, overload),
     ("idle", "loopback, 10,000 idle connections", 2, idle),
     ("probes", "loopback, probes of the packet size", 2, probes),
     ("greedy", "loopback, one heavy client beside lone ones", 1, greedy),
