@@ -53,7 +53,7 @@ def overload(runs):
 
 def crowd_failover(runs):
     """The leader of 10,000 connections is dead for five seconds. The run has to outlast their return: clients that connect and
-    leave at once are taken for a storm."""
+    leave at once may be taken for a storm."""
     flags, before = ["--clients", 10_000, "--connections", 10_000, "--rate", 1000], len(runs.failures)
     (results,) = runs.several([*flags, "--fault", "kill leader at 2s for 5s"], seconds=20, warmup=1)
     runs.excuse_rate(before)
