@@ -4,10 +4,6 @@
 /// The name of a bug, and the remark.
 pub const REMARKS: &[(&str, &str)] = &[
     (
-        "a bystander outbids the successor",
-        "That may only have been the limit on CPU time. Its own test ended too early, and has been extended since: it fails with the bug planted by hand.",
-    ),
-    (
         "session table not restored",
         "Replicas compare their states with each other, and that comparison speaks first.",
     ),
