@@ -118,6 +118,12 @@ const TRAFFIC: [[&Metric; 4]; 3] = [
 ];
 
 impl Counters {
+    /// The received frames that bring work: requests and values, but no heartbeats or acknowledgements.
+    pub fn work_frames(&self) -> u64 {
+        let of = |lane| self.received[lane_index(lane)].frames.get();
+        self.client_received.frames.get() + of(Lane::Data) + of(Lane::Bulk)
+    }
+
     pub fn report_metrics(&self, report: &mut Report<'_>) {
         for lane in Lane::ALL {
             let at = lane_index(lane);

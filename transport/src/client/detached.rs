@@ -172,6 +172,11 @@ impl DetachedClients {
 
 #[cfg(test)]
 impl DetachedClients {
+    /// Whether the last call of this client has succeeded.
+    pub fn is_connected(&self, at: usize) -> bool {
+        matches!(self.callers[at].stage, Stage::Connected(_))
+    }
+
     /// This client gives its call up, and the driving task has not heard of that yet.
     pub fn give_up(&mut self, at: usize, until: Instant) {
         self.callers[at].stage = Stage::Resting { until };

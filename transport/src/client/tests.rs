@@ -101,6 +101,8 @@ struct World {
     sends: u64,
     /// Whom it has answered last.
     answered: Option<ClientId>,
+    /// A client that asks something twenty times a second, and when it does so next.
+    regular: Option<(usize, Duration)>,
 }
 
 impl World {
@@ -142,6 +144,7 @@ impl World {
             now: Duration::ZERO,
             sends: 0,
             answered: None,
+            regular: None,
         }
     }
 
@@ -176,6 +179,7 @@ impl World {
         let replica = replica.into_iter().flatten().min();
         let clients = [
             Some(since(self.clients.deadline())),
+            self.regular.map(|(_, due)| due),
             self.datagrams
                 .iter()
                 .find_map(|((at, _), (is_for_replica, _))| (!is_for_replica).then_some(*at)),
@@ -205,6 +209,10 @@ impl World {
     }
 
     fn turn_of_clients(&mut self) {
+        if let Some((at, _)) = self.regular.filter(|(_, due)| *due <= self.now) {
+            (self.clients.clients(at)).change(|core| core.ask_status(REPLICA));
+            self.regular = Some((at, self.now + Duration::from_millis(50)));
+        }
         let now = self.origin + self.now;
         for received in self.arrived(false) {
             self.clients.receive(now, received.from, &received.bytes);

@@ -7,6 +7,8 @@
 //! most of these clients leave at once, that settles it.
 //!
 //! A network that causes this by itself is an *offender*. While callers flood the queue, those of an offender come last, and rarely.
+//!
+//! Nobody is held back while the replica is *idle*: while it has nothing to do except for newcomers.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -31,6 +33,8 @@ const TRIAL_SPACING: Duration = Duration::from_millis(4);
 const OFFENDER_SPACING: Duration = Duration::from_millis(100);
 /// An offender remains one while it has so many short connections in a period: most of those that it gets.
 const OFFENDER_SHORT_MIN: u32 = 7;
+/// A replica is idle after so long. Whoever asks it less often may have to wait for a handshake.
+const IDLE_AFTER: Duration = Duration::from_millis(250);
 /// Further networks are treated like any other.
 pub const OFFENDERS_MAX: usize = 4;
 
@@ -48,6 +52,7 @@ pub struct Churn {
     /// Each with the time until which it is one.
     offenders: HashMap<IpAddr, Instant>,
     next_offender_at: Instant,
+    idle_from: Instant,
 }
 
 impl Churn {
@@ -63,7 +68,19 @@ impl Churn {
             crowd: Crowd::expected(now),
             offenders: HashMap::new(),
             next_offender_at: now,
+            idle_from: now,
         }
+    }
+
+    /// Values have come from a peer, or requests from a client that was let in at `since`.
+    pub fn note_work(&mut self, since: Option<Instant>, now: Instant) {
+        if since.is_none_or(|since| now >= since + PERIOD) {
+            self.idle_from = now + IDLE_AFTER;
+        }
+    }
+
+    pub fn is_idle(&self, now: Instant) -> bool {
+        now >= self.idle_from
     }
 
     /// A client has left that was let in at `since`, while callers flood the queue or not.
@@ -139,7 +156,7 @@ impl Churn {
 
     /// When the next handshake with a client may begin, unless it may now.
     pub fn holds_until(&self, now: Instant) -> Option<Instant> {
-        (now < self.next_at).then_some(self.next_at)
+        (now < self.next_at && !self.is_idle(now)).then_some(self.next_at)
     }
 }
 
@@ -187,6 +204,7 @@ mod tests {
         let mut churn = Churn::new(start);
         churn.expect_crowd(start);
         let is_held = [start, start + RETURN / 2, start + RETURN].map(|now| {
+            churn.note_work(None, now);
             (0..SHORT_MAX).for_each(|_| churn.note_left(host, now, now, true));
             churn.note_handshake(now);
             let after_other = churn.holds_until(now).is_some();

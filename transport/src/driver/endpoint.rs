@@ -380,7 +380,15 @@ impl Endpoint {
             None if news.is_connected => self.greet(at, &mut connection),
             None => Ok(()),
         };
+        let before = self.counters.work_frames();
         let advanced = advanced.and_then(|()| self.advance(at, &mut connection));
+        if self.counters.work_frames() > before {
+            let since = match &connection.stage {
+                Stage::Client(client) => Some(client.since),
+                _ => None,
+            };
+            self.churn.note_work(since, self.now);
+        }
         if let Err(end) = advanced {
             self.end(at, &mut connection, end);
         }

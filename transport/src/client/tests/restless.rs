@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use synod_engine::ids::Ballot;
 use synod_engine::wire::client::ServerMessage;
+use tokio::sync::oneshot::Receiver;
 
 use super::{DetachedClients, HANDSHAKE, REPLICA, Received, World, address};
 
@@ -22,6 +23,15 @@ fn slowest(world: &mut World, clients: usize, mut meanwhile: impl FnMut(&mut Wor
         slowest = slowest.max(world.now - since);
     }
     slowest
+}
+
+/// Of these clients, and of one more that has been there for a while.
+fn with_a_regular(clients: usize) -> World {
+    let mut world = World::new(clients + 1, Duration::from_micros(50));
+    let calm_until = world.until_connected(clients + 1) + Duration::from_secs(3);
+    world.regular = Some((clients, world.now));
+    world.run_until(|world| world.now >= calm_until);
+    world
 }
 
 /// Somebody with a valid certificate connects, hangs up, and connects again, over many connections at a time.
@@ -49,8 +59,7 @@ fn clients_that_come_and_go_delay_a_request_of_others_by_one_handshake() {
 fn clients_that_keep_coming_get_a_part_of_the_time_and_only_as_long_as_they_do() {
     const CLIENTS: usize = 100;
     let second = Duration::from_secs(1);
-    let mut world = World::new(CLIENTS, Duration::from_micros(50));
-    world.until_connected(CLIENTS);
+    let mut world = with_a_regular(CLIENTS);
     let mut handshakes_in = |time: Duration, is_restless: bool| {
         let (until, before) = (world.now + time, world.counters.handshakes_begun.get());
         world.run_until(|world| {
@@ -68,17 +77,40 @@ fn clients_that_keep_coming_get_a_part_of_the_time_and_only_as_long_as_they_do()
     handshakes_in(6 * second, false);
     let since = world.now;
     (0..CLIENTS).for_each(|at| world.clients.call_again(at));
-    let took = world.until_connected(CLIENTS) - since;
+    let took = world.until_connected(CLIENTS + 1) - since;
     assert!(took < second / 2, "a crowd that stays needs {took:?}");
+}
+
+/// Ten a second were served at the end of a load, while thousands waited and the replica had nothing else to do.
+#[test]
+fn clients_that_ask_once_and_leave_are_held_back_only_for_the_sake_of_others() {
+    const CLIENTS: usize = 50;
+    let mut world = with_a_regular(CLIENTS);
+    let mut asked: [Option<Receiver<_>>; CLIENTS] = std::array::from_fn(|_| None);
+    let served = [true, true, false, true].map(|has_regular| {
+        world.regular = has_regular.then_some((CLIENTS, world.now));
+        let (until, mut served) = (world.now + Duration::from_millis(500), 0);
+        world.run_until(|world| {
+            for (at, asked) in asked.iter_mut().enumerate() {
+                if asked.take_if(|asked| asked.try_recv().is_ok()).is_some() {
+                    served += 1;
+                    world.clients.call_again(at);
+                } else if asked.is_none() && world.clients.is_connected(at) {
+                    *asked = (world.clients.clients(at)).change(|core| core.ask_status(REPLICA));
+                }
+            }
+            world.now >= until
+        });
+        served
+    });
+    assert!(matches!(served, [_, ..=10, (200..), ..=15]), "{served:?}");
 }
 
 #[test]
 fn a_crowd_begins_slowly_unless_the_leader_has_changed() {
     const CLIENTS: usize = 200;
     let [expected, unexpected] = [true, false].map(|has_changed| {
-        let mut world = World::new(CLIENTS, Duration::from_micros(50));
-        let calm_until = world.until_connected(CLIENTS) + Duration::from_secs(3);
-        world.run_until(|world| world.now >= calm_until);
+        let mut world = with_a_regular(CLIENTS);
         let (since, before) = (world.now, world.counters.handshakes_begun.get());
         if has_changed {
             world.replica.begin(world.origin + since);
@@ -87,7 +119,7 @@ fn a_crowd_begins_slowly_unless_the_leader_has_changed() {
         (0..CLIENTS).for_each(|at| world.clients.call_again(at));
         world.run_until(|world| world.now >= since + 60 * HANDSHAKE);
         let early = world.counters.handshakes_begun.get() - before;
-        (early, world.until_connected(CLIENTS) - since)
+        (early, world.until_connected(CLIENTS + 1) - since)
     });
     let delay = unexpected.1.saturating_sub(expected.1);
     assert!(
@@ -99,9 +131,7 @@ fn a_crowd_begins_slowly_unless_the_leader_has_changed() {
 #[test]
 fn a_storm_is_recognised_by_its_first_dozen_handshakes() {
     const CLIENTS: usize = 100;
-    let mut world = World::new(CLIENTS, Duration::from_micros(50));
-    let calm_until = world.until_connected(CLIENTS) + Duration::from_secs(3);
-    world.run_until(|world| world.now >= calm_until);
+    let mut world = with_a_regular(CLIENTS);
     let (since, before) = (world.now, world.counters.handshakes_begun.get());
     world.run_until(|world| {
         (0..CLIENTS).for_each(|at| world.clients.call_again(at));
@@ -124,11 +154,19 @@ fn announce_leader(world: &mut World, round: u64) {
 /// At the end of the queue, each of them would wait for seconds.
 #[test]
 fn clients_of_another_host_overtake_those_that_keep_coming() {
+    for (is_idle, allowed_ms) in [(false, 250), (true, 60)] {
+        let took = visit_during_a_storm(is_idle);
+        assert!(took.as_millis() < allowed_ms, "{took:?}, idle: {is_idle}");
+    }
+}
+
+fn visit_during_a_storm(is_idle: bool) -> Duration {
     const RESTLESS: usize = 100;
     const VISITORS: usize = 10;
-    let mut world = World::new(RESTLESS, Duration::from_micros(50));
+    let mut world = with_a_regular(RESTLESS);
+    world.regular.take_if(|_| is_idle);
     let storm = |world: &mut World| (0..RESTLESS).for_each(|at| world.clients.call_again(at));
-    let since = world.until_connected(RESTLESS) + Duration::from_secs(2);
+    let since = world.now + Duration::from_millis(600);
     world.run_until(|world| {
         storm(world);
         world.now >= since
@@ -152,16 +190,15 @@ fn clients_of_another_host_overtake_those_that_keep_coming() {
         });
         visitors.connected() == VISITORS
     });
-    let took = world.now - since;
-    assert!(took < Duration::from_millis(250), "{took:?}");
+    world.now - since
 }
 
 /// They share an address, so they are held back together, but only while many of them keep calling.
 #[test]
 fn a_client_that_keeps_coming_does_not_lock_out_a_crowd_on_its_host() {
     const CLIENTS: usize = 100;
-    let mut world = World::new(CLIENTS, Duration::from_micros(50));
-    let until = world.until_connected(CLIENTS) + Duration::from_secs(2);
+    let mut world = with_a_regular(CLIENTS);
+    let until = world.now + Duration::from_secs(2);
     world.run_until(|world| {
         world.clients.call_again(0);
         world.now >= until
@@ -169,7 +206,7 @@ fn a_client_that_keeps_coming_does_not_lock_out_a_crowd_on_its_host() {
     (0..CLIENTS).for_each(|at| world.clients.call_again(at));
     world.run_until(|world| {
         world.clients.call_again(0);
-        world.clients.connected() >= CLIENTS - 1
+        world.clients.connected() >= CLIENTS
     });
     let took = world.now - until;
     assert!(took < Duration::from_secs(8), "{took:?}");

@@ -113,7 +113,10 @@ impl Endpoint {
             }
             self.decide(caller)
         });
-        if next.is_none() && has_offenders {
+        let are_offenders_left = next.is_none() && has_offenders;
+        if are_offenders_left && self.churn.is_idle(self.now) {
+            next = waiting.next(|caller| self.decide(caller));
+        } else if are_offenders_left {
             waiting.may_enter = true;
             if self.churn.take_turn_of_offenders(self.now) {
                 next = waiting.next_recent(self.now, |caller| self.decide(caller));
