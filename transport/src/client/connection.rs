@@ -217,9 +217,10 @@ impl Dialler {
     async fn dial_each(&mut self) -> Result<Calling, HandshakeError> {
         let mut failures = Vec::new();
         let mut addresses = self.lookup.addresses().await?;
+        let turns = self.orders.turns(self.replica);
         // Whoever searches for all others does not wait behind them.
         let _turn = match self.is_told() {
-            true => Some(self.orders.turn_for_handshake(self.replica).await),
+            true => Some(turns.next(self.clients.until_needed()).await),
             false => None,
         };
         let reached = self.orders.reached(self.replica);

@@ -29,6 +29,7 @@ mod shared;
 mod siblings;
 mod sockets;
 mod transfer;
+mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;

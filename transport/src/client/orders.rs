@@ -4,21 +4,16 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use tokio::sync::oneshot::error::TryRecvError;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::refusal::Refusal;
 use super::shared::Shared;
 use super::siblings::Siblings;
+use super::turns::Turns;
 use crate::clock::Clock;
 use crate::handshake::{HandshakeError, Local};
-use crate::ticket_stock::TICKETS_MAX;
-
-/// Handshakes that a process has under way with one replica: twice the places that a replica has for one network, so that none of those is idle.
-/// If thousands began at once, their process would do nothing but begin them, give them up, and begin them again.
-pub const HANDSHAKES_MAX: usize = 64;
-const _: () = assert!(2 * HANDSHAKES_MAX <= TICKETS_MAX);
 
 /// Everything that was ordered since the last turn of the driving task.
 #[derive(Default)]
@@ -28,7 +23,7 @@ pub struct Orders {
     /// All connections of this process.
     pub siblings: Siblings,
     /// Each replica has its own, so that one that is silent keeps nobody from the others.
-    handshakes: Mutex<HashMap<ReplicaId, Arc<Semaphore>>>,
+    turns: [Turns; REPLICAS_MAX as usize + 1],
     /// Where each has last answered. Otherwise every connection would wait out the dead addresses of a name by itself.
     reached: Mutex<HashMap<ReplicaId, SocketAddr>>,
 }
@@ -82,14 +77,8 @@ pub struct Calling {
 }
 
 impl Orders {
-    /// Waits until a handshake with this replica may begin, in the order in which that was asked. The next one may when the result is dropped.
-    pub async fn turn_for_handshake(&self, replica: ReplicaId) -> OwnedSemaphorePermit {
-        let places = {
-            let mut all = self.handshakes.lock().expect("no holder of orders panics");
-            let new = || Arc::new(Semaphore::new(HANDSHAKES_MAX));
-            Arc::clone(all.entry(replica).or_insert_with(new))
-        };
-        places.acquire_owned().await.expect("nobody closes it")
+    pub fn turns(&self, replica: ReplicaId) -> &Turns {
+        &self.turns[usize::from(replica.0)]
     }
 
     pub fn reached(&self, replica: ReplicaId) -> Option<SocketAddr> {

@@ -69,6 +69,8 @@ pub struct Core {
     unclosed: BTreeSet<SessionId>,
     /// When to look at a client again. It may turn out that this was too early.
     timers: BTreeSet<(Time, usize)>,
+    /// Dropped when a session begins to wait for something.
+    idle_calls: Vec<oneshot::Sender<()>>,
     /// Clients to which something has happened.
     pending: Vec<usize>,
     /// Clients whose requests found a queue full, in the order in which they get room.
@@ -103,6 +105,7 @@ impl Shared {
                 by_token: HashMap::new(),
                 unclosed: BTreeSet::new(),
                 timers: BTreeSet::new(),
+                idle_calls: Vec::new(),
                 pending: Vec::new(),
                 blocked: Vec::new(),
                 unsent: ReplicaSet::EMPTY,
@@ -424,6 +427,7 @@ impl Core {
         let Some(deadline) = member.session.deadline() else {
             return;
         };
+        self.idle_calls.clear();
         match member.wake_at {
             Some(wake_at) if wake_at <= deadline => return,
             Some(wake_at) => {

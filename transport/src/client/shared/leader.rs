@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use synod_engine::ids::{Ballot, ReplicaId, ReplicaSet, Time};
 use synod_engine::wire::client::ServerMessage;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::{Core, Shared};
 use crate::address::Address;
@@ -37,6 +37,21 @@ impl Shared {
     /// The replicas to which there should be connections.
     pub fn sought(&self) -> watch::Receiver<ReplicaSet> {
         self.lock().sought.subscribe()
+    }
+
+    /// Waits until a session of these clients waits for an answer.
+    pub async fn until_needed(&self) {
+        let (idle_call, ended) = oneshot::channel();
+        {
+            let mut core = self.lock();
+            let mut members = core.members.iter().flatten();
+            if members.any(|member| member.session.deadline().is_some()) {
+                return;
+            }
+            core.idle_calls.retain(|call| !call.is_closed());
+            core.idle_calls.push(idle_call);
+        }
+        let _dropped = ended.await;
     }
 
     /// Begins to search for the leader, and tells the other connections of this process. A search that is under way is not disturbed.

@@ -3,17 +3,22 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_engine::client::Session;
 use synod_engine::ids::{Ballot, ReplicaId};
+use synod_engine::wire::client::ReadMode;
 use tokio::sync::mpsc;
 
+use super::searching::config;
 use super::{CLUSTER, REPLICA, address, identities, search};
 use crate::address::Address;
 use crate::client::connection::Dialler;
 use crate::client::connections::local;
 use crate::client::dialling::Dialling;
-use crate::client::orders::{Call, HANDSHAKES_MAX, Orders, Waiting};
+use crate::client::member::Member;
+use crate::client::orders::{Call, Orders, Waiting};
 use crate::client::persistence::Persistence;
 use crate::client::shared::Shared;
+use crate::client::turns::HANDSHAKES_MAX;
 use crate::handshake::HandshakeError;
 use crate::lookup::{Family, Lookup, Resolver};
 
@@ -229,6 +234,29 @@ async fn many_connections_of_a_process_take_turns() {
     }
     let calls = process.calls().await;
     assert_eq!(calls.iter().map(is_searching).collect::<Vec<_>>(), [true]);
+}
+
+/// After a failover, commands waited for seconds behind the handshakes of idle connections.
+#[tokio::test]
+async fn connections_that_a_client_waits_for_overtake_idle_ones() {
+    let process = Process::new(4 * HANDSHAKES_MAX);
+    let [early, late] = [3, 4].map(|rounds| &process.clients[rounds * HANDSHAKES_MAX - 1].0);
+    let open_session = |clients: &Arc<Shared>| {
+        clients.join(Member::new(Session::new(config(1, ReadMode::Quorum)), 1));
+        clients.drive(|_| {});
+    };
+    open_session(early);
+    let mut under_way = process.calls().await;
+    open_session(late);
+    assert!(process.calls().await.is_empty(), "all places are taken");
+    let mut up = Vec::new();
+    for next in [early, late, &process.clients[HANDSHAKES_MAX].0] {
+        let call = under_way.pop().expect("there are many");
+        let _ = call.answered.send(Ok(()));
+        let calls = process.calls().await;
+        assert!(matches!(&calls[..], [call] if Arc::ptr_eq(&call.to.clients, next)));
+        up.push((call.ended, calls));
+    }
 }
 
 #[tokio::test]
