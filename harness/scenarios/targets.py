@@ -34,7 +34,7 @@ from paths import paths, random_paths
 from reference import reference
 from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
 from tails import beginning, lingering, peak, rates, steady, steady_lingering
-from uneven import far_failover, full_interfaces, hard_paths, narrow_clients, partial_failures, uneven
+from uneven import far_failover, full_interfaces, hard_paths, narrow_clients, partial_failures, second_interface, uneven
 
 # The rows of `--only link`.
 LINK = "ethernet-128 ethernet-1k loopback-64 loopback-1024 loopback-16384 lone open-loop slots nine steady beginning kills calm narrow regions".split()
@@ -362,6 +362,7 @@ ROWS = [
     ("narrow", "narrow (10 Mbit/s), three times the capacity", 2, narrow),
     ("narrow-clients", "clients behind narrow links", 22, narrow_clients),
     ("interfaces", "gigabit, more to send than the leader's interface carries", 5, full_interfaces),
+    ("second-interface", "ethernet, one follower is behind an interface of 400 Mbit/s", 5, second_interface),
     ("paths", "reordering, short queues, losses and bursts", 26, paths),
     ("random-paths", "random networks and loads, beside raft-rs over TCP", 20, random_paths),
     ("uneven", "a far replica, longer paths and a hanging disk", 5, uneven),

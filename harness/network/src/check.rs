@@ -77,6 +77,7 @@ pub fn run(network: Option<&Network>, replicas: u8, seed: u64) -> anyhow::Result
     let links = different_links(network, replicas);
     let mtu = network.map_or(LOOPBACK_MTU, |network| network.mtu.get());
     let interface = network.and_then(|network| network.interface_rate);
+    let second_interface = network.and_then(|network| network.second_interface_rate);
     progress.step(&format!("probing {} different links", links.len()));
     let mut findings = Vec::new();
     let probes = links
@@ -89,7 +90,7 @@ pub fn run(network: Option<&Network>, replicas: u8, seed: u64) -> anyhow::Result
         findings.push(Finding::new(&link.name, Quantity::MtuBytes, asked, found));
         if !link.impairment.cut {
             findings.extend(shares(link, probe)?);
-            findings.extend(rate(link, probe, mtu, interface)?);
+            findings.extend(rate(link, probe, mtu, second_interface.or(interface))?);
         }
     }
     drop(probes);

@@ -192,7 +192,8 @@ impl Hosts {
         let pairs = links.map(|(from, to)| (from.min(to), from.max(to)));
         let mut pairs: BTreeSet<_> = pairs.collect();
         // Each device has the rate of an interface, so a host that used both would have it twice.
-        let are_tied = self.network.interface_rate.is_some();
+        let are_tied =
+            self.network.interface_rate.is_some() && self.network.second_interface_rate.is_none();
         let routes_all = are_tied && !self.directions().all(|link| is_free(&link));
         pairs.extend(self.directions().filter(|(from, to)| are_tied && from < to));
         for pair in pairs {
@@ -262,13 +263,15 @@ impl Place {
     }
 
     fn limit_rate(&self, device: &str, network: &Network) -> anyhow::Result<()> {
-        let Some(rate) = network.interface_rate else {
+        let second = network.second_interface_rate.filter(|_| device == ROUTED);
+        let Some(rate) = second.or(network.interface_rate) else {
             return Ok(());
         };
         let bytes_per_s = (rate.get() * 125_000.0) as u64;
         let limited = (self.netlink).limit_rate(device, bytes_per_s, BURST_BYTES, QUEUE_BYTES);
-        limited
-            .context("interface_mbit_per_s needs the kernel's token buckets (`modprobe sch_tbf`)")
+        limited.context(
+            "the rate of an interface needs the kernel's token buckets (`modprobe sch_tbf`)",
+        )
     }
 
     /// A device to the router, in the namespace of this thread.

@@ -21,6 +21,8 @@ pub struct Network {
     pub mtu: Mtu,
     /// What a host can send to all others together.
     pub interface_rate: Option<MegabitsPerSecond>,
+    /// If its impaired links have an interface of their own, what it can send on those.
+    pub second_interface_rate: Option<MegabitsPerSecond>,
     /// The file, for those who want to know, and for errors.
     pub text: String,
     /// What every link between replicas loses, whatever the file says.
@@ -47,6 +49,7 @@ struct NetworkFile {
     #[serde(default)]
     mtu: Mtu,
     interface_mbit_per_s: Option<MegabitsPerSecond>,
+    second_interface_mbit_per_s: Option<MegabitsPerSecond>,
     places: Option<u8>,
     all: Option<Spanned<Impairment>>,
     clients: Option<Spanned<Impairment>>,
@@ -122,6 +125,7 @@ impl Network {
             name: name.to_owned(),
             mtu: file.mtu,
             interface_rate: file.interface_mbit_per_s,
+            second_interface_rate: file.second_interface_mbit_per_s,
             text: text.to_owned(),
             loss: None,
             places: file.places,
