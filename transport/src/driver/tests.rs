@@ -425,3 +425,15 @@ fn a_certificate_that_is_revoked_at_any_step_of_a_handshake_gets_no_link() {
         }
     }
 }
+
+#[test]
+fn a_follower_holds_callers_back_for_values_but_not_for_heartbeats() {
+    let mut world = World::new(2, 1);
+    let is_idle = Lane::ALL.map(|lane| {
+        world.run(SECOND, false);
+        world.send_frame(0, 1, lane, 10);
+        world.run(millis(10), false);
+        world.endpoint(1).is_idle()
+    });
+    assert_eq!(is_idle, [true, false, false]);
+}

@@ -50,6 +50,11 @@ impl Endpoint {
         self.churn.is_offender(caller.remote_address(), self.now) && !self.is_peer(caller)
     }
 
+    #[cfg(test)]
+    pub fn is_idle(&self) -> bool {
+        self.churn.is_idle(self.now)
+    }
+
     /// Whether many callers wait for an answer, or some have done so for long.
     fn has_backlog(&self) -> bool {
         self.callers.len() >= REFUSALS_IN_A_TURN || self.now >= self.callers_since + SILENCE_MAX
