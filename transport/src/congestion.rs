@@ -13,12 +13,14 @@
 
 mod cubic;
 mod for_quinn;
+mod socket_share;
 
 use synod_engine::flow::Flow;
 use synod_engine::ids::Time;
 
 use cubic::Cubic;
 pub use for_quinn::LossTolerant;
+use socket_share::SocketShare;
 
 /// The same value as in BBRv3. A connection that loses more is considered congested.
 const LOSS_TOLERATED_PERCENT: u64 = 2;
@@ -56,6 +58,7 @@ pub struct Congestion {
     in_flight: u64,
     flight: Flight,
     path: Path,
+    socket_share: Option<Box<SocketShare>>,
 }
 
 /// What was in flight when the window was last reduced.
@@ -85,6 +88,7 @@ impl Congestion {
             in_flight: 0,
             flight: Flight::default(),
             path: Path::new(u64::from(mtu)),
+            socket_share: None,
         }
     }
 
@@ -123,8 +127,23 @@ impl Congestion {
     /// All packets of an acknowledgement have been reported, and `in_flight` bytes remain.
     pub fn end_acks(&mut self, now: Time, in_flight: u64) {
         self.in_flight = in_flight;
-        let allowed = self.window();
+        let (allowed, acked) = (self.window(), self.path.acked_bytes);
         self.path.end_acks(now, in_flight, allowed, self.losses.mtu);
+        self.socket_share.take_if(|share| share.is_over(now));
+        if let Some(share) = &mut self.socket_share {
+            let latency_ns = now.since(self.path.newest_sent);
+            let shortest_ns = self.path.flow.shortest_latency_ns();
+            let window = share.window(now, (acked, latency_ns), shortest_ns);
+            self.path.window = self.path.window.min(window.max(2 * self.losses.mtu));
+        }
+    }
+
+    /// The socket has just been full, while this connection has so much `in_flight`.
+    pub fn share_socket(&mut self, now: Time, socket_bytes: u64, in_flight: u64) {
+        match &mut self.socket_share {
+            Some(share) => share.renew(now),
+            none => *none = SocketShare::new(now, socket_bytes, in_flight).map(Box::new),
+        }
     }
 
     /// Packets were lost, of which the last was `sent` then. With no bytes lost, a router has marked one.

@@ -8,7 +8,7 @@ mod greetings;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quinn_proto::{ClientConfig, Incoming, ServerConfig, Transmit};
 use synod_engine::ids::ReplicaId;
@@ -45,6 +45,8 @@ pub use credentials::Credentials;
 /// Answers to datagrams that belong to no connection. If more are waiting, the socket is full, and such an answer may be
 /// lost.
 const RESPONSES_MAX: usize = 256;
+/// A full socket concerns the connections that send within this time. To tell all of them would take too long.
+const FULL_FOR: Duration = Duration::from_millis(100);
 
 /// The connections of a replica to its peers and clients.
 ///
@@ -89,6 +91,8 @@ pub struct Endpoint {
     arrivals: Arrivals,
     /// The maximum number of packets sent at once.
     packets_max: usize,
+    /// Until when the socket counts as full, and how much it holds.
+    full_socket: (Instant, u64),
     is_closing: bool,
     counters: Arc<Counters>,
     /// Separate logs for callers from the addresses of peers and for all others, so that the latter cannot hide
@@ -155,6 +159,7 @@ impl Endpoint {
             arrivals: Arrivals::new(config.limits.clone(), Arc::clone(counters)),
             packets_max: config.limits.gso_packets_max,
             is_closing: false,
+            full_socket: (now, 0),
             counters: Arc::clone(counters),
             log: RateLimitedLog::default(),
             strangers: RateLimitedLog::rare(),
@@ -308,6 +313,10 @@ impl Endpoint {
         while let Some(at) = self.connections.next_output() {
             let connection = self.connections.get_mut(at).expect("it is listed");
             connection.write();
+            let (full_until, socket_bytes) = self.full_socket;
+            if self.now < full_until {
+                connection.quic.share_socket(self.now, socket_bytes);
+            }
             let (which, packets_max) = ((at, self.now), self.packets_max);
             if let Some(transmit) = self.connections.transmit(which, packets_max, buffer) {
                 self.copy(at, &transmit, buffer);
@@ -316,6 +325,11 @@ impl Endpoint {
         }
         self.connections.update_first_deadlines();
         None
+    }
+
+    /// The socket, which holds so much, has no room for what was transmitted.
+    pub fn note_no_room(&mut self, socket_bytes: u64) {
+        self.full_socket = (self.now + FULL_FOR, socket_bytes);
     }
 
     /// Sets how many packets the kernel takes at once. [`Endpoint::transmit`] combines no more.

@@ -220,6 +220,9 @@ impl DirectNetwork {
         if !self.socket.is_blocked() {
             self.socket.flush();
         }
+        if self.socket.is_blocked() {
+            self.endpoint.note_no_room(self.socket.send_buffer_bytes);
+        }
     }
 
     /// Tells peers and clients the reason and gives them a moment to receive it.

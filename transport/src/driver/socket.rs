@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use nix::sys::socket::{setsockopt, sockopt};
+use nix::sys::socket::{getsockopt, setsockopt, sockopt};
 use quinn::udp::{self, RecvMeta, UdpSocketState};
 use quinn_proto::{EcnCodepoint, Transmit};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -39,6 +39,8 @@ pub const EVENTS: usize = 2;
 pub struct DatagramSocket {
     socket: UdpSocket,
     offload: Offload,
+    /// How much may wait to leave the machine.
+    pub send_buffer_bytes: u64,
     calls: Calls,
     /// The kernel may have reports about datagrams that were refused.
     has_reports: bool,
@@ -89,6 +91,7 @@ impl DatagramSocket {
         }
         Ok(DatagramSocket {
             offload,
+            send_buffer_bytes: getsockopt(&socket, sockopt::SndBuf)? as u64,
             socket,
             calls: Calls::Plain(vec![0; TRAINS * TRAIN_BYTES_MAX].into()),
             has_reports: false,

@@ -437,3 +437,19 @@ fn a_follower_holds_callers_back_for_values_but_not_for_heartbeats() {
     });
     assert_eq!(is_idle, [true, false, false]);
 }
+
+#[test]
+fn a_link_whose_packets_wait_sends_less_once_the_socket_was_full() {
+    let [usual, sharing] = [false, true].map(|was_full| {
+        let mut world = World::new(2, 1);
+        world.run(SECOND, false);
+        world.path.delay = millis(5);
+        (0..400).for_each(|_| world.send_frame(0, 1, Lane::Data, 5_000));
+        if was_full {
+            world.endpoint(0).note_no_room(20_000);
+        }
+        world.run(millis(100), false);
+        world.received(1, 0, Lane::Data)
+    });
+    assert!(sharing < usual / 2, "{sharing} and {usual} frames");
+}

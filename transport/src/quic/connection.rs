@@ -382,6 +382,14 @@ impl Connection {
         established.is_some_and(|it| it.recovery.size.is_outgrowing())
     }
 
+    /// Leaves room for others in a socket of this size, which has just been full.
+    pub fn share_socket(&mut self, now: Instant, socket_bytes: u64) {
+        let time = self.time(now);
+        if let Some(established) = &mut self.established {
+            established.recovery.share_socket(time, socket_bytes);
+        }
+    }
+
     /// The shortest round trip, once the handshake is done.
     #[inline]
     pub fn round_trip_min(&self) -> Option<Duration> {

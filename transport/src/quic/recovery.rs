@@ -144,6 +144,11 @@ impl Recovery {
         self.congestion.window()
     }
 
+    /// The socket, which holds so much for all connections, has just been full.
+    pub fn share_socket(&mut self, now: Time, socket_bytes: u64) {
+        (self.congestion).share_socket(now, socket_bytes, self.in_flight_bytes);
+    }
+
     /// Whether packets should tell routers that they may mark them instead of dropping them.
     pub fn is_markable(&self) -> bool {
         self.marks.is_some()

@@ -57,6 +57,8 @@ pub const SWITCH: Link = Link {
 
 pub struct Bottleneck {
     pub link: Link,
+    /// The senders are told all the time that a socket of this size is full.
+    pub full_socket_bytes: Option<u64>,
     senders: Vec<Sender>,
     now: Time,
     /// When the queue is empty.
@@ -104,6 +106,7 @@ impl Bottleneck {
     pub fn new(link: Link, senders: usize) -> Bottleneck {
         Bottleneck {
             link,
+            full_socket_bytes: None,
             senders: (0..senders).map(|_| Sender::new(link)).collect(),
             now: Time(0),
             free_at: Time(0),
@@ -207,6 +210,9 @@ impl Bottleneck {
         // Whoever came first each time would always find room in the queue.
         let first = self.random.below(self.senders.len() as u64) as usize;
         for at in (first..self.senders.len()).chain(0..first) {
+            if let Some(bytes) = self.full_socket_bytes {
+                self.senders[at].recovery.share_socket(self.now, bytes);
+            }
             if let Some(ack) = self.senders[at].ack(self.now) {
                 self.depart(self.now, at, ack);
             }

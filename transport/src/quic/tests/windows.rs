@@ -267,3 +267,24 @@ fn the_window_of_a_long_path_nearly_doubles_in_a_round_trip_and_does_not_oversho
         );
     }
 }
+
+/// The socket holds what the link carries in 40 ms.
+#[test]
+fn a_sender_leaves_room_in_a_full_socket_and_still_fills_its_link() {
+    for round_trip_ns in [MS / 10, 40 * MS] {
+        let mut path = Bottleneck::new(
+            Link {
+                round_trip_ns,
+                ..LINK
+            },
+            1,
+        );
+        for (socket, queue_ms) in [(None, 40..70), (Some(1_000_000), 10..20), (None, 40..70)] {
+            path.full_socket_bytes = socket;
+            path.saturate(2_300);
+            let outcome = path.saturate(1_000);
+            let is_right = outcome.used > 0.98 && queue_ms.contains(&outcome.queue_max_ms);
+            assert!(is_right, "{round_trip_ns} ns, {socket:?}: {outcome:?}");
+        }
+    }
+}
