@@ -53,7 +53,14 @@ impl Offload {
 
     /// Gives datagrams to the kernel.
     pub fn send(&self, socket: &UdpSocket, transmit: &Transmit<'_>) -> Outcome {
-        let attempt = |transmit: &Transmit<'_>| self.state.try_send(socket.into(), transmit);
+        self.send_by(transmit, |it| self.state.try_send(socket.into(), it))
+    }
+
+    fn send_by(
+        &self,
+        transmit: &Transmit<'_>,
+        attempt: impl Fn(&Transmit<'_>) -> io::Result<()>,
+    ) -> Outcome {
         // The first error may be that of an earlier datagram.
         let again = |error: io::Error| match error.kind() {
             io::ErrorKind::WouldBlock => Err(error),
@@ -71,6 +78,12 @@ impl Offload {
             Some(libc::EIO | libc::EINVAL)
                 if first_of(transmit).is_some_and(|first| attempt(&first).is_ok()) =>
             {
+                // The route may have come back just now.
+                match attempt(transmit).map_err(|error| error.raw_os_error()) {
+                    Ok(()) => return Outcome::Sent,
+                    Err(Some(libc::EIO | libc::EINVAL)) => {}
+                    Err(_) => return Outcome::Refused,
+                }
                 let limit = limit_after_refusal(transmit);
                 if self.packets_max.fetch_min(limit, Relaxed) > 1 && limit == 1 {
                     tracing::warn!(
@@ -114,17 +127,30 @@ fn first_of<'a>(train: &Transmit<'a>) -> Option<Transmit<'a>> {
 mod tests {
     use super::*;
 
+    fn train(packets: usize) -> Transmit<'static> {
+        Transmit {
+            destination: ([127, 0, 0, 1], 1).into(),
+            ecn: None,
+            contents: &[0; 30 * PACKETS_MAX][..30 * packets],
+            segment_size: Some(30),
+            src_ip: None,
+        }
+    }
+
     #[test]
     fn a_train_that_only_old_kernels_refuse_is_shortened_before_trains_are_given_up() {
-        let limits = [64, 62, 61, 2].map(|packets| {
-            limit_after_refusal(&Transmit {
-                destination: ([127, 0, 0, 1], 1).into(),
-                ecn: None,
-                contents: &vec![0; 30 * packets],
-                segment_size: Some(30),
-                src_ip: None,
-            })
-        });
+        let limits = [64, 62, 61, 2].map(|packets| limit_after_refusal(&train(packets)));
         assert_eq!(limits, [61, 61, 1, 1]);
+    }
+
+    #[test]
+    fn a_route_that_returns_between_two_attempts_does_not_end_the_trains() {
+        let offload = Offload::new(&UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
+        let (before, attempts) = (offload.packets_max(), AtomicUsize::new(0));
+        let outcome = offload.send_by(&train(3), |_| match attempts.fetch_add(1, Relaxed) {
+            0 | 1 => Err(io::Error::from_raw_os_error(libc::EINVAL)),
+            _ => Ok(()),
+        });
+        assert_eq!((outcome, offload.packets_max()), (Outcome::Sent, before));
     }
 }
