@@ -213,7 +213,7 @@ impl Dialler {
         }
     }
 
-    /// Tries every address that its name has.
+    /// Tries every address that its name has, and the one to which another connection has followed it.
     async fn dial_each(&mut self) -> Result<Calling, HandshakeError> {
         let mut failures = Vec::new();
         let mut addresses = self.lookup.addresses().await?;
@@ -223,7 +223,10 @@ impl Dialler {
             true => Some(turns.next(self.clients.until_needed()).await),
             false => None,
         };
-        let reached = self.orders.reached(self.replica);
+        let (name, reached) = self.orders.reached(self.replica).unzip();
+        let has_moved = self.is_told() && name.as_ref() != Some(self.lookup.address());
+        let moved_to = reached.filter(|reached| has_moved && !addresses.contains(reached));
+        addresses.extend(moved_to);
         addresses.sort_by_key(|address| Some(*address) != reached);
         for address in addresses {
             let dialled = self.dial_at(address).await;
@@ -232,7 +235,9 @@ impl Dialler {
                 .doubt(matches!(dialled, Err(HandshakeError::Absent)));
             match dialled {
                 Ok(connection) => {
-                    self.orders.note_reached(self.replica, address);
+                    if Some(address) != moved_to {
+                        (self.orders).note_reached(self.replica, self.lookup.address(), address);
+                    }
                     self.other = None;
                     return Ok(connection);
                 }

@@ -12,6 +12,7 @@ use super::refusal::Refusal;
 use super::shared::Shared;
 use super::siblings::Siblings;
 use super::turns::Turns;
+use crate::address::Address;
 use crate::clock::Clock;
 use crate::handshake::{HandshakeError, Local};
 
@@ -24,8 +25,8 @@ pub struct Orders {
     pub siblings: Siblings,
     /// Each replica has its own, so that one that is silent keeps nobody from the others.
     turns: [Turns; REPLICAS_MAX as usize + 1],
-    /// Where each has last answered. Otherwise every connection would wait out the dead addresses of a name by itself.
-    reached: Mutex<HashMap<ReplicaId, SocketAddr>>,
+    /// Under which name and where each has last answered. Otherwise every connection would wait out the dead addresses by itself.
+    reached: Mutex<HashMap<ReplicaId, (Address, SocketAddr)>>,
 }
 
 #[derive(Default)]
@@ -81,14 +82,14 @@ impl Orders {
         &self.turns[usize::from(replica.0)]
     }
 
-    pub fn reached(&self, replica: ReplicaId) -> Option<SocketAddr> {
+    pub fn reached(&self, replica: ReplicaId) -> Option<(Address, SocketAddr)> {
         let all = self.reached.lock().expect("no holder of orders panics");
-        all.get(&replica).copied()
+        all.get(&replica).cloned()
     }
 
-    pub fn note_reached(&self, replica: ReplicaId, address: SocketAddr) {
+    pub fn note_reached(&self, replica: ReplicaId, name: &Address, address: SocketAddr) {
         let mut all = self.reached.lock().expect("no holder of orders panics");
-        all.insert(replica, address);
+        all.insert(replica, (name.clone(), address));
     }
 
     pub fn call(self: &Arc<Orders>, to: Callee) -> Calling {

@@ -262,7 +262,35 @@ async fn connections_that_a_client_waits_for_overtake_idle_ones() {
 #[tokio::test]
 async fn connections_begin_with_the_address_at_which_another_one_has_succeeded() {
     let name = "replica.test:7000".parse().expect("a name");
-    let mut process = Process::calling(2 * HANDSHAKES_MAX, &name);
+    let in_vain = calls_in_vain(Process::calling(2 * HANDSHAKES_MAX, &name)).await;
+    assert!(in_vain <= HANDSHAKES_MAX, "{in_vain} calls were in vain");
+}
+
+/// Each would wait for its old machine, and keep others from calling meanwhile.
+#[tokio::test]
+async fn connections_follow_another_one_that_has_found_a_replica_on_a_new_machine() {
+    let process = Process::calling(HANDSHAKES_MAX + 10, &address(7).into());
+    (process.orders).note_reached(REPLICA, &address(1).into(), address(1));
+    let calls = process.next_calls().await;
+    assert!(calls.iter().all(|call| call.to.address == address(1)));
+    let answers = calls
+        .into_iter()
+        .map(|call| (call.answered.send(Ok(())), call.ended));
+    let _up = Vec::from_iter(answers);
+    assert_eq!(process.next_calls().await[0].to.address, address(1));
+}
+
+/// A name that has been given other addresses is ahead of what the connections know.
+#[tokio::test]
+async fn an_address_that_a_name_has_lost_is_not_called() {
+    let name = "replica.test:7000".parse().expect("a name");
+    let process = Process::calling(1, &name);
+    process.orders.note_reached(REPLICA, &name, address(9));
+    assert_eq!(calls_in_vain(process).await, 1);
+}
+
+/// Until all are connected, while only one address answers.
+async fn calls_in_vain(mut process: Process) -> usize {
     let mut in_vain = 0;
     while process._up.len() < process.clients.len() {
         for call in process.next_calls().await {
@@ -275,7 +303,7 @@ async fn connections_begin_with_the_address_at_which_another_one_has_succeeded()
             }
         }
     }
-    assert!(in_vain <= HANDSHAKES_MAX, "{in_vain} calls were in vain");
+    in_vain
 }
 
 #[tokio::test]
