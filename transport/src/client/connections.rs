@@ -14,6 +14,7 @@ use super::orders::Orders;
 use super::persistence::Persistence;
 use super::search::Search;
 use super::shared::Shared;
+use super::siblings::SiblingNumber;
 use super::{CLOSE_WAIT, ClientConfig, ClientError};
 use crate::address::Address;
 use crate::endpoint::CLIENT_IDLE_TIMEOUT;
@@ -27,6 +28,7 @@ const REPLIES_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 pub struct Connections {
     pub shared: Arc<Shared>,
+    number: SiblingNumber,
     pub config: ClientConfig,
     dialling: Dialling,
     network: Arc<ClientNetwork>,
@@ -67,8 +69,10 @@ impl Connections {
         let replicas = super::replica_set(replicas)?;
         let (hold, held) = mpsc::channel(1);
         let search = Search::new(replicas, config.seed);
+        let shared = Arc::new(Shared::new(search, Arc::clone(&network.orders)));
         let mut connections = Connections {
-            shared: Arc::new(Shared::new(search, Arc::clone(&network.orders))),
+            number: network.orders.siblings.join(&shared),
+            shared,
             config,
             dialling,
             network,
@@ -76,11 +80,6 @@ impl Connections {
             held,
         };
         connections.spawn(&hold);
-        connections
-            .network
-            .orders
-            .siblings
-            .join(&connections.shared);
         Ok(Arc::new(connections))
     }
 
@@ -172,7 +171,7 @@ impl Diallers {
 
 impl Drop for Connections {
     fn drop(&mut self) {
-        self.network.orders.siblings.leave(&self.shared);
+        self.network.orders.siblings.leave(self.number);
         for task in &self.tasks {
             task.abort();
         }

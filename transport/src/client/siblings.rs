@@ -1,7 +1,7 @@
 //! What the connections of a process tell each other. The first ones search for the leader, and the others go where it is:
 //! after a restart of the cluster, hundreds of connections cost one handshake each, most of them with the leader.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use synod_engine::ids::{Ballot, ReplicaId};
@@ -14,10 +14,14 @@ pub struct Siblings {
     known: Mutex<Known>,
 }
 
+/// No two siblings have the same one at a time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SiblingNumber(u64);
+
 #[derive(Default)]
 struct Known {
-    /// All of them. The first searches.
-    all: Vec<Weak<Shared>>,
+    /// All of them, in the order in which they came. The first searches.
+    all: BTreeMap<SiblingNumber, Weak<Shared>>,
     /// Those that wait for a spare connection.
     without_spare: VecDeque<Weak<Shared>>,
     /// Those that wait to replace theirs, which is less urgent.
@@ -26,13 +30,12 @@ struct Known {
 
 impl Siblings {
     /// Adds connections, which learn who leads.
-    pub fn join(&self, clients: &Arc<Shared>) {
-        let first = {
-            let mut known = self.lock();
-            known.all.push(Arc::downgrade(clients));
-            known.all[0].upgrade()
-        };
-        match first {
+    pub fn join(&self, clients: &Arc<Shared>) -> SiblingNumber {
+        let mut known = self.lock();
+        let number = SiblingNumber(known.all.keys().next_back().map_or(0, |last| last.0 + 1));
+        known.all.insert(number, Arc::downgrade(clients));
+        drop(known);
+        match self.first() {
             Some(first) if !Arc::ptr_eq(&first, clients) => {
                 clients.learn(&first.learned().borrow());
                 let leader = first.lock().search.leader();
@@ -42,19 +45,13 @@ impl Siblings {
             }
             _ => clients.search(),
         }
+        number
     }
 
     /// Removes connections. If they have searched for the others, the next ones go on.
-    pub fn leave(&self, clients: &Arc<Shared>) {
-        let next = {
-            let mut known = self.lock();
-            let is_other = |each: &Weak<Shared>| !std::ptr::eq(each.as_ptr(), Arc::as_ptr(clients));
-            known
-                .all
-                .retain(|each| is_other(each) && each.strong_count() > 0);
-            known.all.first().and_then(Weak::upgrade)
-        };
-        if let Some(next) = next {
+    pub fn leave(&self, number: SiblingNumber) {
+        self.lock().all.remove(&number);
+        if let Some(next) = self.first() {
             next.search();
         }
     }
@@ -75,7 +72,7 @@ impl Siblings {
 
     fn others(&self, than: &Shared) -> Vec<Arc<Shared>> {
         let known = self.lock();
-        let all = known.all.iter().filter_map(Weak::upgrade);
+        let all = known.all.values().filter_map(Weak::upgrade);
         all.filter(|each| !std::ptr::eq(&**each, than)).collect()
     }
 
@@ -100,7 +97,7 @@ impl Siblings {
 
     /// The connections that search for all others.
     fn first(&self) -> Option<Arc<Shared>> {
-        self.lock().all.first()?.upgrade()
+        self.lock().all.values().next()?.upgrade()
     }
 
     /// These connections lead to the leader only.

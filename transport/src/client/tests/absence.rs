@@ -157,9 +157,7 @@ async fn only_those_who_search_look_whether_a_replica_is_back() {
 #[tokio::test]
 async fn connections_that_leave_do_not_interrupt_the_one_that_searches() {
     let mut process = Process::new(2);
-    for (clients, _) in &process.clients {
-        process.orders.siblings.join(clients);
-    }
+    let [_, second] = [0, 1].map(|at| process.orders.siblings.join(&process.clients[at].0));
     process.until_called(0, 1).await;
     let searching = &process.clients[0].0;
     let under_way = loop {
@@ -168,7 +166,7 @@ async fn connections_that_leave_do_not_interrupt_the_one_that_searches() {
             break call;
         }
     };
-    process.orders.siblings.leave(&process.clients[1].0);
+    process.orders.siblings.leave(second);
     process.calls().await;
     assert!(!under_way.answered.is_closed());
 }
