@@ -13,6 +13,7 @@ use synod_engine::ids::{ClusterId, MachineName, ReplicaId};
 use synod_engine::wire::Lane;
 
 use crate::TransportConfig;
+use crate::certificate::Fingerprint;
 use crate::close::{self, CloseCode};
 use crate::hello::{HELLO_BYTES, Hello, HelloError};
 use crate::holder::{ClientIdentity, Holder};
@@ -82,6 +83,8 @@ pub enum HandshakeError {
     Certificate { name: String },
     #[error("{}", close::EXPIRED)]
     Expired,
+    #[error("the certificate is revoked, as {0}")]
+    Revoked(Fingerprint),
     #[error("the connection failed during the Hello: {0}")]
     Read(FrameReadError),
     #[error("the connection failed during the Hello: {0}")]
@@ -113,6 +116,7 @@ impl HandshakeError {
             HandshakeError::Connection(error) => close::is_lasting(error),
             HandshakeError::Hello(_)
             | HandshakeError::Certificate { .. }
+            | HandshakeError::Revoked(_)
             | HandshakeError::Expired => true,
             HandshakeError::TimedOut(_)
             | HandshakeError::Absent
@@ -152,6 +156,7 @@ impl HandshakeError {
         match self {
             HandshakeError::Hello(_) => CloseCode::Hello,
             HandshakeError::Certificate { .. } | HandshakeError::Expired => CloseCode::Certificate,
+            HandshakeError::Revoked(_) => CloseCode::Revoked,
             HandshakeError::TimedOut(_) => CloseCode::Late,
             _ => CloseCode::Violation,
         }

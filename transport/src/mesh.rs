@@ -34,7 +34,7 @@ use crate::metrics;
 use crate::path::route_to;
 use crate::paths::Paths;
 use crate::rate_limited_log::{self, RateLimitedLog};
-use crate::renewal::Renewable;
+use crate::renewal::{Renewable, expect_unrevoked};
 use crate::socket::GsoSocket;
 use crate::tickets::expect_unexpired;
 use crate::version::{Role, Version};
@@ -311,7 +311,7 @@ impl Mesh {
                 self.limiter
                     .confirm_address(peer.peer, connection.remote_address());
                 let link = self.link(peer.peer).expect("diallers are peers");
-                link.run(peer).await;
+                self.unless_revoked(connection, link.run(peer)).await;
             }
             Some((Role::Client, _)) => {
                 let local = Local {
@@ -321,12 +321,33 @@ impl Mesh {
                 let greeting = accept_client(connection.clone(), local);
                 let (client, identity) = bounded(&connection, timeout, greeting).await?;
                 drop(permit);
-                self.gateway.serve(client, identity).await;
+                let serving = self.gateway.serve(client, identity);
+                self.unless_revoked(connection, serving).await;
             }
             // TLS does not negotiate anything else.
             None => CloseCode::Violation.close(&connection, "unknown application protocol"),
         }
         Ok(())
+    }
+
+    /// Runs `serving`, which has to list the connection before it first waits. From then on, a renewal finds it.
+    async fn unless_revoked(&self, connection: Connection, serving: impl Future<Output = ()>) {
+        if !self.close_if_revoked(&connection) {
+            // Another thread may renew the certificates just before it is listed.
+            tokio::join!(biased; serving, async { self.close_if_revoked(&connection) });
+        }
+    }
+
+    /// Returns whether this has closed it.
+    fn close_if_revoked(&self, connection: &Connection) -> bool {
+        let (address, is_open) = (
+            connection.remote_address(),
+            connection.close_reason().is_none(),
+        );
+        let leaf = || handshake::peer_certificate(connection).filter(|_| is_open);
+        expect_unrevoked(&self.identity(), address, leaf, &self.counters)
+            .inspect_err(|error| error.close_code().close(connection, &error.to_string()))
+            .is_err()
     }
 }
 
@@ -364,31 +385,11 @@ impl Renewable for Mesh {
             dialling,
             accepting,
         };
-        self.close_revoked();
-        Ok(())
-    }
-
-    /// Closes every connection whose certificate has been revoked.
-    fn close_revoked(&self) {
-        let revoked = self.identity().revoked();
-        if revoked.is_empty() {
-            return;
-        }
         let links = self.links.iter().flatten();
         let connections = links.filter_map(|link| link.connection());
         for connection in connections.chain(self.gateway.connections()) {
-            let Some(leaf) = handshake::peer_certificate(&connection) else {
-                continue;
-            };
-            if connection.close_reason().is_none()
-                && let Some(fingerprint) = revoked.find(&leaf)
-            {
-                self.counters.revoked_connections.add(1);
-                let reason = format!("the certificate is revoked, as {fingerprint}");
-                let address = connection.remote_address();
-                tracing::warn!("the connection to {address} is closed: {reason}");
-                CloseCode::Revoked.close(&connection, &reason);
-            }
+            self.close_if_revoked(&connection);
         }
+        Ok(())
     }
 }

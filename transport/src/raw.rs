@@ -97,8 +97,19 @@ impl RawDialler {
         address: SocketAddr,
         replica: ReplicaId,
     ) -> Result<RawClient, String> {
+        self.connect_in_steps(address, replica, async {}).await
+    }
+
+    /// The same, with something to do between TLS and the Hello.
+    pub async fn connect_in_steps(
+        &self,
+        address: SocketAddr,
+        replica: ReplicaId,
+        between: impl Future<Output = ()>,
+    ) -> Result<RawClient, String> {
         let dialling = handshake::dial(&self.endpoint, &self.config, address, self.local, replica);
         let connection = dialling.await.map_err(|error| error.to_string())?;
+        between.await;
         let greeting = handshake::greet_gateway(connection.clone(), self.local, replica);
         let client = bounded(&connection, self.local.timeout, greeting).await;
         Ok(RawClient {

@@ -1,18 +1,19 @@
 //! Replacing the certificates of a running replica.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
+
+use rustls::pki_types::CertificateDer;
 
 use crate::TransportError;
 use crate::counters::Counters;
+use crate::handshake::HandshakeError;
 use crate::identity::Identity;
 
 /// What uses certificates and can be given others, from any thread.
 pub trait Renewable: Send + Sync {
     /// Uses `identity` for new connections. After an error, the old one remains in use.
     fn renew(&self, identity: Identity) -> Result<(), TransportError>;
-
-    /// Closes every connection whose certificate has been revoked.
-    fn close_revoked(&self);
 
     /// The current identity.
     fn identity(&self) -> Identity;
@@ -51,15 +52,28 @@ impl Renewal {
         }
     }
 
-    /// Closes connections whose handshake was under way when their certificate was revoked.
-    pub fn close_revoked(&self) {
-        if let Some(target) = self.0.upgrade() {
-            target.close_revoked();
-        }
-    }
-
     /// The current identity, or `None` if the transport has ended.
     pub fn identity(&self) -> Option<Identity> {
         Some(self.0.upgrade()?.identity())
     }
+}
+
+/// Fails, and reports the connection to `address` as closed, if the certificate of its other side is revoked. TLS only knows those
+/// that were when its handshake began.
+pub fn expect_unrevoked(
+    identity: &Identity,
+    address: SocketAddr,
+    leaf: impl FnOnce() -> Option<CertificateDer<'static>>,
+    counters: &Counters,
+) -> Result<(), HandshakeError> {
+    let revoked = identity.revoked();
+    if !revoked.is_empty()
+        && let Some(fingerprint) = leaf().and_then(|leaf| revoked.find(&leaf))
+    {
+        counters.revoked_connections.add(1);
+        let error = HandshakeError::Revoked(fingerprint);
+        tracing::warn!("the connection to {address} is closed: {error}");
+        return Err(error);
+    }
+    Ok(())
 }

@@ -15,4 +15,5 @@ mod names;
 mod paths;
 mod queries;
 mod restarts;
+mod revocation;
 mod tickets;

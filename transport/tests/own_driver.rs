@@ -16,4 +16,5 @@ mod names;
 mod offloads;
 mod paths;
 mod queries;
+mod revocation;
 mod tickets;

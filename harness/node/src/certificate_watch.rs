@@ -97,7 +97,6 @@ impl Watch {
             self.tried = stamps;
             self.take_in(clock);
         }
-        self.renewal.close_revoked();
     }
 
     fn take_in(&mut self, clock: Clock) {

@@ -63,9 +63,6 @@ impl Renewable for Renewals {
         Ok(())
     }
 
-    /// There are none: the loop checks all connections with each renewal, and later ones at the end of their handshakes.
-    fn close_revoked(&self) {}
-
     fn identity(&self) -> Identity {
         self.lock().identity.clone()
     }

@@ -44,7 +44,8 @@ impl Mesh {
                     backoff.reset();
                     self.limiter
                         .confirm_address(peer, connection.connection.remote_address());
-                    link.run(connection).await;
+                    self.unless_revoked(connection.connection.clone(), link.run(connection))
+                        .await;
                     invitations.mark_unchanged();
                     backoff::DELAY_MAX
                 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use quinn_proto::{ClientConfig, ServerConfig};
 
 use super::Endpoint;
-use crate::close::CloseCode;
 use crate::counters::Counters;
 use crate::driver::connections::{Connection, Stage};
 use crate::driver::end::End;
 use crate::driver::greeting::peer_certificate;
 use crate::handshake::Local;
 use crate::identity::{Identity, replica_name};
+use crate::renewal::expect_unrevoked;
 use crate::version::Role;
 use crate::{TransportError, endpoint};
 
@@ -56,20 +56,10 @@ impl Endpoint {
         }
     }
 
-    /// TLS only knows the certificates that were revoked when its handshake began.
     pub(super) fn expect_unrevoked(&self, connection: &Connection) -> Result<(), End> {
-        let revoked = self.identity.revoked();
-        if !revoked.is_empty()
-            && let Some(leaf) = peer_certificate(&connection.quic)
-            && let Some(fingerprint) = revoked.find(&leaf)
-        {
-            self.counters.revoked_connections.add(1);
-            let reason = format!("the certificate is revoked, as {fingerprint}");
-            let address = connection.quic.remote_address();
-            tracing::warn!("the connection to {address} is closed: {reason}");
-            return Err(End::Closed(CloseCode::Revoked, reason));
-        }
-        Ok(())
+        let address = connection.quic.remote_address();
+        let leaf = || peer_certificate(&connection.quic);
+        expect_unrevoked(&self.identity, address, leaf, &self.counters).map_err(End::from)
     }
 
     /// Renews the certificates with this list of revoked ones.

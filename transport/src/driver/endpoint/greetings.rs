@@ -97,17 +97,16 @@ impl Endpoint {
                     let Some(greeted) = greeting.advance(quic, &self.manners(quic))? else {
                         return Ok(());
                     };
-                    self.link_up(at, connection, greeted);
-                    // A link that is closed is dialled again, unlike a call. None of its frames has been read.
                     self.expect_unrevoked(connection)?;
+                    self.link_up(at, connection, greeted);
                 }
                 Stage::ClientHello(greeting, identity, _) => {
                     let Some(stream) = greeting.advance(quic, &self.manners(quic))? else {
                         return Ok(());
                     };
                     let identity = std::mem::take(identity);
-                    self.serve_client(at, connection, identity, stream)?;
                     self.expect_unrevoked(connection)?;
+                    self.serve_client(at, connection, identity, stream)?;
                 }
                 Stage::Peer(streams) => {
                     let frame_bytes_max = self.limits.frame_bytes_max;
