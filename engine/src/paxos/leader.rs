@@ -217,7 +217,9 @@ impl Leader {
 
     /// The voters have changed. Who has left gets no more values from here; who is new gets them when its heartbeats
     /// show where to begin.
-    pub fn follow_voters(&mut self, config: &Config) {
+    pub fn follow_voters(&mut self, now: Time, config: &Config) {
+        // Another quorum may be slower for any leader.
+        self.slowdown = Slowdown::new(now);
         let peers = config.voters.without(config.replica);
         self.peers.retain(|peer| peers.contains(peer.replica));
         for replica in peers.iter() {

@@ -200,8 +200,9 @@ impl Replica {
         }
         self.config.voters = voters;
         self.config.quorums = self.founding.resized(voters.len() as u8);
+        self.preference.best_bytes_per_s = 0;
         if let Role::Leader(leader) = &mut self.role {
-            leader.follow_voters(&self.config);
+            leader.follow_voters(now, &self.config);
             leader.confirmations.void_lease();
         }
         if self.hands_over_to().is_some_and(|to| !voters.contains(to)) {
