@@ -173,7 +173,11 @@ impl Runs {
 
     /// The end of the run that has this outstanding command.
     pub fn end_of(&self, command: CommandNumber) -> CommandNumber {
-        self.runs[self.runs.partition_point(|run| run.end() <= command)].end()
+        self.runs[self.index_of(command)].end()
+    }
+
+    fn index_of(&self, command: CommandNumber) -> usize {
+        self.runs.partition_point(|run| run.end() <= command)
     }
 
     /// A request that starts with command `first`, and the number of commands in it.
@@ -213,7 +217,7 @@ impl Runs {
             first >= self.acknowledged && first < self.next,
             "{first:?} is not outstanding"
         );
-        let at = self.runs.partition_point(|run| run.end() <= first);
+        let at = self.index_of(first);
         let mut commands = self.runs[at].commands.clone();
         let skipped = (first.0 - self.runs[at].first.0) as u32;
         skip_items(&mut commands, skipped);
