@@ -26,11 +26,13 @@ impl Replica {
             return;
         };
         // One that was removed learns of that only at the end of its way. With a new disk, it may be waiting to be added again.
-        let has_new_disk = matches!(
-            heartbeat.role,
-            HeartbeatRole::Readmitting { incarnation } if incarnation != Incarnation::FOUNDING
-        );
-        if self.slots.members().has_left(peer) && !has_new_disk {
+        let new_disk = match heartbeat.role {
+            HeartbeatRole::Readmitting { incarnation } if incarnation != Incarnation::FOUNDING => {
+                Some(incarnation)
+            }
+            _ => None,
+        };
+        if self.slots.members().has_left(peer) && new_disk.is_none() {
             return;
         }
         let distance = if is_far_and_current {
@@ -49,6 +51,7 @@ impl Replica {
             commit_index,
             distance,
             round_trip_ns,
+            new_disk,
         };
         let begins = leader.throttle.observe(now, peer, standing, &self.config);
         self.counters.throttles += u64::from(begins);

@@ -207,6 +207,22 @@ fn help_that_is_in_vain_becomes_rare() {
 }
 
 #[test]
+fn a_new_disk_does_not_inherit_the_pause_of_the_old_one() {
+    let mut cluster = Cluster::after_absence(50);
+    cluster.run(30_000, Some(400));
+    let incarnation = Incarnation(7);
+    (cluster.role, cluster.progress) = (HeartbeatRole::Readmitting { incarnation }, 0);
+    cluster.run(2_000, Some(400));
+    assert_eq!(cluster.one.count(metrics::THROTTLES), 4 + 1);
+    cluster.run(28_000, Some(400));
+    assert_eq!(
+        cluster.one.count(metrics::THROTTLES),
+        4 + 4,
+        "it has its own"
+    );
+}
+
+#[test]
 fn a_throttled_batch_wakes_the_leader_when_it_is_due() {
     let mut cluster = Cluster::throttled();
     cluster.hold_back_a_batch();

@@ -3,7 +3,7 @@
 use super::volume::Volume;
 use super::{Pace, SECOND_NS};
 use crate::config::Config;
-use crate::ids::{Slot, Time};
+use crate::ids::{Incarnation, Slot, Time};
 use crate::paxos::round_trips::ROUND_TRIPS_IN_TIMEOUT;
 
 /// Rates are measured over so many timeouts.
@@ -23,6 +23,8 @@ const HEALTHY_PERIODS: u64 = 32;
 /// The progress of one peer.
 #[derive(Clone, Debug)]
 pub struct Laggard {
+    /// The last one for which it has awaited a vote.
+    new_disk: Option<Incarnation>,
     stored: Slot,
     moved_at: Time,
     round_trip_ns: u64,
@@ -45,6 +47,8 @@ pub struct Standing {
     pub distance: Distance,
     /// The shortest one between the two.
     pub round_trip_ns: u64,
+    /// The disk for which it awaits a vote, if it does.
+    pub new_disk: Option<Incarnation>,
 }
 
 /// How far a peer is behind its leader.
@@ -81,6 +85,7 @@ impl Laggard {
     /// A new leader does not know who was away, so it assumes that of all who are behind.
     pub fn new(now: Time, standing: Standing) -> Laggard {
         Laggard {
+            new_disk: standing.new_disk,
             stored: standing.stored,
             moved_at: now,
             round_trip_ns: standing.round_trip_ns,
@@ -100,6 +105,10 @@ impl Laggard {
         volume: &Volume,
         config: &Config,
     ) -> Verdict {
+        if standing.new_disk.is_some() && standing.new_disk != self.new_disk {
+            // The old one may have been replaced for the very reason that help was in vain.
+            *self = Laggard::new(now, standing);
+        }
         self.round_trip_ns = standing.round_trip_ns;
         if standing.distance == Distance::Far {
             self.far_at = now;
