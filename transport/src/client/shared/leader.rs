@@ -173,7 +173,10 @@ impl Core {
         if let Some(leader) = leader {
             let is_new = self.heard(ballot, leader);
             // Those who search may have found the same leader again after it was away.
-            if is_new || self.search.searches() && self.search.leader() == Some((ballot, leader)) {
+            let is_found_again = self.search.searches()
+                && self.search.leader() == Some((ballot, leader))
+                && (from == leader || self.replica(leader).is_missed());
+            if is_new || is_found_again {
                 self.news.found = Some((ballot, leader));
             }
         }

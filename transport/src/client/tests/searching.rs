@@ -92,6 +92,35 @@ fn another_replica_is_called_as_soon_as_the_leaders_port_refuses_a_packet() {
     assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
 }
 
+/// Sessions that wait cause inquiries. To pass each answer on to 10,000 connections took a third of their thread.
+#[test]
+fn siblings_hear_of_the_same_leader_again_only_if_it_was_away() {
+    let (orders, follower) = (Arc::new(Orders::default()), ReplicaId(2));
+    let [searching, told] = [0, 1].map(|seed| {
+        let search = Search::new(ReplicaSet::first(3), seed);
+        let clients = Arc::new(Shared::new(search, Arc::clone(&orders)));
+        orders.siblings.join(&clients);
+        clients
+    });
+    let is_passed_on = |from| {
+        told.disconnected(REPLICA, "it is so".to_owned(), Refusal::None);
+        let (ballot, leader) = (Ballot::ZERO, Some(REPLICA));
+        searching.received(
+            from,
+            &mut vec![ServerMessage::Leader { ballot, leader }],
+            |_| {},
+        );
+        told.lock().replica(REPLICA).is_wanted
+    };
+    searching.connected(REPLICA, 1, empty_queue());
+    assert_eq!(
+        [follower, follower, REPLICA].map(is_passed_on),
+        [true, false, true]
+    );
+    searching.doubt(REPLICA);
+    assert!(is_passed_on(follower));
+}
+
 #[test]
 fn a_report_about_the_port_of_a_follower_does_not_close_its_connection() {
     let clients = connected_to_two();
