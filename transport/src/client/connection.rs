@@ -235,9 +235,11 @@ impl Dialler {
                 .doubt(matches!(dialled, Err(HandshakeError::Absent)));
             match dialled {
                 Ok(connection) => {
-                    if Some(address) != moved_to {
-                        (self.orders).note_reached(self.replica, self.lookup.address(), address);
+                    let followed = name.filter(|_| Some(address) == moved_to);
+                    if let Some(lookup) = followed.and_then(|name| self.lookup.moved_to(name)) {
+                        self.lookup = lookup;
                     }
+                    (self.orders).note_reached(self.replica, self.lookup.address(), address);
                     self.other = None;
                     return Ok(connection);
                 }
