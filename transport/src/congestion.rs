@@ -133,7 +133,7 @@ impl Congestion {
         if let Some(share) = &mut self.socket_share {
             let latency_ns = now.since(self.path.newest_sent);
             let shortest_ns = self.path.flow.shortest_latency_ns();
-            let window = share.window(now, (acked, latency_ns), shortest_ns);
+            let window = share.window(now, (acked, in_flight), (latency_ns, shortest_ns));
             self.path.window = self.path.window.min(window.max(2 * self.losses.mtu));
         }
     }

@@ -29,8 +29,8 @@ pub struct SocketShare {
 struct Round {
     began: Time,
     bytes: u64,
-    /// The shortest one, so that only a queue counts that was never empty.
-    latency_ns: u64,
+    /// Whether every acknowledgement has shown one.
+    has_queue: bool,
 }
 
 impl SocketShare {
@@ -54,16 +54,22 @@ impl SocketShare {
         now >= self.until
     }
 
-    /// How much may be in flight, now that so much was `acked` after `latency_ns`.
-    pub fn window(&mut self, now: Time, (acked, latency_ns): (u64, u64), shortest_ns: u64) -> u64 {
+    /// How much may be in flight, now that so much was `acked` after `latency_ns`, and so much remains `in_flight`.
+    pub fn window(
+        &mut self,
+        now: Time,
+        (acked, in_flight): (u64, u64),
+        (latency_ns, shortest_ns): (u64, u64),
+    ) -> u64 {
         self.round.bytes += acked;
-        self.round.latency_ns = self.round.latency_ns.min(latency_ns);
         let empty_ns = shortest_ns + SLACK_NS.max(shortest_ns / SLACK_PART);
+        // The last acknowledgement before a pause is delayed, and so is the first one after a stall.
+        self.round.has_queue &= latency_ns > empty_ns && in_flight > self.bytes / 2;
         let elapsed_ns = now.since(self.round.began);
         if elapsed_ns >= empty_ns.max(ROUND_NS_MIN) {
             let round = std::mem::replace(&mut self.round, Round::new(now));
             let needed = self.bytes + round.bytes.saturating_mul(empty_ns) / elapsed_ns;
-            self.window = match round.latency_ns > empty_ns {
+            self.window = match round.has_queue {
                 true => needed,
                 // The rate may be that of a light load.
                 false => needed.max(self.window),
@@ -78,7 +84,23 @@ impl Round {
         Round {
             began,
             bytes: 0,
-            latency_ns: u64::MAX,
+            has_queue: true,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: u64 = 1_000_000;
+
+    #[test]
+    fn a_late_acknowledgement_shows_a_queue_only_if_much_remains_in_flight() {
+        let windows = [0, 900_000].map(|in_flight| {
+            let mut share = SocketShare::new(Time(0), 400_000, 1_000_000).expect("it has more");
+            share.window(Time(90 * MS), (100_000, in_flight), (90 * MS, 40 * MS))
+        });
+        assert_eq!(windows, [u64::MAX, 150_000]);
     }
 }
