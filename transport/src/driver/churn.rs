@@ -72,9 +72,13 @@ impl Churn {
         }
     }
 
-    /// Values have come from a peer, or requests from a client that was let in at `since`.
-    pub fn note_work(&mut self, since: Option<Instant>, now: Instant) {
-        if since.is_none_or(|since| now >= since + PERIOD) {
+    /// Values have come from a peer, or requests from a client, with its address and the time when it was let in.
+    pub fn note_work(&mut self, client: Option<(SocketAddr, Instant)>, now: Instant) {
+        // After a failover all clients are new, but those of other networks have no part in an offender's storm.
+        let is_bystander = |address| {
+            self.offenders.values().any(|until| now < *until) && !self.is_offender(address, now)
+        };
+        if client.is_none_or(|(address, since)| now >= since + PERIOD || is_bystander(address)) {
             self.idle_from = now + IDLE_AFTER;
         }
     }
@@ -212,5 +216,19 @@ mod tests {
             (after_other, churn.holds_until(now).is_some())
         });
         assert_eq!(is_held, [(false, true), (false, true), (true, true)]);
+    }
+
+    #[test]
+    fn a_new_client_is_protected_from_the_storm_of_another_network() {
+        let now = Instant::now();
+        let [offender, other] = [1, 2].map(|host| SocketAddr::from(([10, 0, 0, host], 1)));
+        let is_idle =
+            [(0, other), (SHORT_MAX, offender), (SHORT_MAX, other)].map(|(short, from)| {
+                let mut churn = Churn::new(now);
+                (0..short).for_each(|_| churn.note_left(offender, now, now, true));
+                churn.note_work(Some((from, now)), now);
+                churn.is_idle(now)
+            });
+        assert_eq!(is_idle, [true, true, false]);
     }
 }

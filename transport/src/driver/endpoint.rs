@@ -397,11 +397,11 @@ impl Endpoint {
         let before = self.counters.work_frames();
         let advanced = advanced.and_then(|()| self.advance(at, &mut connection));
         if self.counters.work_frames() > before {
-            let since = match &connection.stage {
-                Stage::Client(client) => Some(client.since),
+            let client = match &connection.stage {
+                Stage::Client(client) => Some((connection.quic.remote_address(), client.since)),
                 _ => None,
             };
-            self.churn.note_work(since, self.now);
+            self.churn.note_work(client, self.now);
         }
         if let Err(end) = advanced {
             self.end(at, &mut connection, end);
