@@ -21,7 +21,7 @@ use crate::counters::Counters;
 use crate::endpoint;
 use crate::gateway::Gateway;
 use crate::handshake::{
-    self, HandshakeError, Local, accept_client, accept_peer, bounded, encrypted,
+    self, HandshakeError, Local, PeerConnection, accept_client, accept_peer, bounded, encrypted,
 };
 use crate::handshake_limiter::{HandshakeLimiter, HandshakePermit, HandshakeRequest, Verdict};
 use crate::identity::Identity;
@@ -308,10 +308,7 @@ impl Mesh {
                 };
                 let peer = bounded(&connection, timeout, greeting).await?;
                 drop(permit);
-                self.limiter
-                    .confirm_address(peer.peer, connection.remote_address());
-                let link = self.link(peer.peer).expect("diallers are peers");
-                self.unless_revoked(connection, link.run(peer)).await;
+                self.run_link(peer).await;
             }
             Some((Role::Client, _)) => {
                 let local = Local {
@@ -328,6 +325,16 @@ impl Mesh {
             None => CloseCode::Violation.close(&connection, "unknown application protocol"),
         }
         Ok(())
+    }
+
+    async fn run_link(&self, peer: PeerConnection) {
+        let link = self.link(peer.peer).expect("only peers are greeted");
+        let connection = peer.connection.clone();
+        let running = async {
+            (self.limiter).confirm_address(peer.peer, peer.connection.remote_address());
+            link.run(peer).await;
+        };
+        self.unless_revoked(connection, running).await;
     }
 
     /// Runs `serving`, which has to list the connection before it first waits. From then on, a renewal finds it.

@@ -42,10 +42,7 @@ impl Mesh {
             let delay_max = match dialled {
                 Ok(connection) => {
                     backoff.reset();
-                    self.limiter
-                        .confirm_address(peer, connection.connection.remote_address());
-                    self.unless_revoked(connection.connection.clone(), link.run(connection))
-                        .await;
+                    self.run_link(connection).await;
                     invitations.mark_unchanged();
                     backoff::DELAY_MAX
                 }
