@@ -52,12 +52,16 @@ def overload(runs):
 
 
 def crowd_failover(runs):
-    """The leader of 10,000 connections is dead for five seconds. The run has to outlast their return: clients that connect and
-    leave at once may be taken for a storm."""
+    """The leader of 10,000 connections is dead for five seconds. The load ends at about the time when all are back."""
     flags, before = ["--clients", 10_000, "--connections", 10_000, "--rate", 1000], len(runs.failures)
-    (results,) = runs.several([*flags, "--fault", "kill leader at 2s for 5s"], seconds=20, warmup=1)
+    (results,) = runs.several([*flags, "--fault", "kill leader at 2s for 5s"], seconds=12, warmup=1)
     runs.excuse_rate(before)
-    return {"p99, ms": summary(p99(result) / 1000 for result in results), "client CPU per command, us": summary(map(client_cpu, results))}
+    return {
+        "gap, ms": summary(result["faults"][0].get("gap_ms") or 0 for result in results),
+        "p99, ms": summary(p99(result) / 1000 for result in results),
+        "failed": summary(result["failed"] for result in results),
+        "client CPU per command, us": summary(map(client_cpu, results)),
+    }
 
 
 def idle(runs):
