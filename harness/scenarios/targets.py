@@ -376,18 +376,19 @@ ROWS = [
     ("hard-paths", "all systems on narrow and long paths", 22, hard_paths),
     ("regions", "five regions, 1 % loss between them, 1,000 commands/s", 15, regions),
 ]
+NAME_WIDTH = 2 + max(len(name) for name, *_ in ROWS)
 
 
 def table(report):
-    lines = [f"{'row':<16}{'figure':<42}{'value':>10}  {'range':<18}{'target':<10}"]
+    lines = [f"{'row':<{NAME_WIDTH}}{'figure':<42}{'value':>10}  {'range':<18}{'target':<10}"]
     for row in report["rows"]:
         for figure, known in row["figures"].items():
             verdict = {True: "", False: "MISSED", None: ""}[known.get("met")]
             if "met_by" in known:
                 verdict = f"{verdict:<8}met by {known['met_by']} runs"
             spread = " to ".join(map(str, known.get("range", [])))
-            lines.append(f"{row['name']:<16}{figure:<42}{known['value']:>10}  {spread:<18}{known.get('target', ''):<10}{verdict}".rstrip())
-        lines += [f"{row['name']:<16}PROBLEM: {problem}" for problem in row["problems"]]
+            lines.append(f"{row['name']:<{NAME_WIDTH}}{figure:<42}{known['value']:>10}  {spread:<18}{known.get('target', ''):<10}{verdict}".rstrip())
+        lines += [f"{row['name']:<{NAME_WIDTH}}PROBLEM: {problem}" for problem in row["problems"]]
     return "\n".join(lines)
 
 
@@ -445,7 +446,7 @@ def main():
     arguments = parse()
     rows = chosen(arguments.only)
     if arguments.list:
-        print("\n".join(f"{name:<16}{title:<52}{minutes:>3} min" for name, title, minutes, _ in rows))
+        print("\n".join(f"{name:<{NAME_WIDTH}}{title:<52}{minutes:>3} min" for name, title, minutes, _ in rows))
         return 0
     if not shutil.which(arguments.synod):
         raise SystemExit(f"{arguments.synod} is missing: run `cargo build --release`, or name the program with --synod")
