@@ -64,6 +64,25 @@ fn an_interface_has_one_rate_for_all_its_links_whether_they_are_impaired_or_not(
     }
 }
 
+/// The second interface carries 5,000 of these commands a second.
+#[test]
+#[ignore = "needs a release build and a quiet machine; see CONTRIBUTING.md"]
+fn a_second_interface_sets_the_pace_only_if_the_quorum_is_behind_it() {
+    let [minority, quorum] = ["links.2-3", "links.1-2"].map(|other| {
+        let slow = "{ delay_ms = 0.1 }";
+        let network =
+            format!("second_interface_mbit_per_s = 400\nlinks.1-3 = {slow}\n{other} = {slow}");
+        let result = calm_on(&network, "--seconds 4 --payload 10000 --leader 1");
+        result.expect("the machine allows hosts")["throughput_per_s"]
+            .as_f64()
+            .expect("a number")
+    });
+    assert!(
+        quorum < 5_000.0 && minority > 4.0 * quorum,
+        "{minority}, {quorum}"
+    );
+}
+
 #[test]
 #[ignore = "needs a release build and a quiet machine; see CONTRIBUTING.md"]
 fn a_leader_stays_while_readers_fill_its_interface() {
