@@ -112,7 +112,8 @@ impl<'a> Intake<'a> {
 
 /// A buffer that was needed for something long does not stay.
 pub fn give_back(buffer: &mut BytesMut) {
-    if buffer.is_empty() && buffer.capacity() > OWN_BYTES {
+    // Its capacity leaves out what has been consumed.
+    if buffer.is_empty() && buffer.try_reclaim(OWN_BYTES + 1) {
         *buffer = BytesMut::new();
     }
 }

@@ -426,3 +426,14 @@ fn a_pipeline_appends_to_a_long_value_as_often_as_single_commands_do() {
     talk.send(pipeline.as_bytes());
     talk.expect(&[("strlen k", ":240200")]);
 }
+
+#[test]
+fn a_long_buffer_is_given_back_however_much_of_it_was_used() {
+    for bytes in [1_000, 250_000, 256_000] {
+        let mut buffer = BytesMut::with_capacity(256 << 10);
+        buffer.resize(bytes, 0);
+        buffer.advance(bytes);
+        give_back(&mut buffer);
+        assert_eq!(buffer.capacity(), 0, "after {bytes} bytes");
+    }
+}
