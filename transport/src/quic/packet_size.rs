@@ -25,10 +25,10 @@ pub struct PacketSize {
     /// Whether `mtu_max` is only what the path was expected to carry.
     is_guess: bool,
     search: Search,
-    /// Other packets were lost during the last search, so its probes may have been lost by chance.
+    /// Other packets were lost during this search, so its probes may have been lost by chance.
     is_doubtful: bool,
-    /// The last such result. If it is found again, it is believed.
-    doubted: u16,
+    /// How many such searches have ended in a row. Each doubles the pause before the next.
+    doubtful_searches: u8,
     /// Whether the other side takes packets of [`PACKET_BYTES_MAX`], and whether they are sent.
     may_outgrow: bool,
     has_outgrown: bool,
@@ -65,7 +65,7 @@ impl PacketSize {
             is_guess: !discovery.is_search(),
             search: Search::Largest,
             is_doubtful: false,
-            doubted: 0,
+            doubtful_searches: 0,
             may_outgrow: bytes_max >= PACKET_BYTES_MAX,
             has_outgrown: false,
             probe: None,
@@ -82,7 +82,8 @@ impl PacketSize {
 
     /// The same, unless the path may carry more than this connection was allowed to try, or was able to show.
     pub fn found_mtu(&self) -> Option<u16> {
-        let is_certain = !self.is_doubtful || self.mtu == self.mtu_max;
+        let is_certain =
+            !self.is_doubtful && self.doubtful_searches == 0 || self.mtu == self.mtu_max;
         (is_certain && (!self.is_guess || self.mtu < self.mtu_max)).then_some(self.mtu)
     }
 
@@ -139,13 +140,15 @@ impl PacketSize {
                 _ => TUNNEL_MTU,
             },
             Search::Beyond => PACKET_BYTES_MAX,
-            Search::UpTo(_) if self.is_doubtful && self.doubted != self.mtu => {
-                self.doubted = self.mtu;
-                self.rest(now, NARROWED_PAUSE_NS);
+            Search::UpTo(_) if self.is_doubtful => {
+                let pause_ns = NARROWED_PAUSE_NS << self.doubtful_searches;
+                self.doubtful_searches += u8::from(pause_ns < SEARCH_AGAIN_NS);
+                self.is_doubtful = false;
+                self.rest(now, pause_ns.min(SEARCH_AGAIN_NS));
                 return None;
             }
             Search::Resting { .. } | Search::Largest | Search::UpTo(_) => {
-                self.is_doubtful = false;
+                (self.is_doubtful, self.doubtful_searches) = (false, 0);
                 self.rest(now, SEARCH_AGAIN_NS);
                 return None;
             }
@@ -180,7 +183,7 @@ impl PacketSize {
         }
     }
 
-    /// Packets were lost. `bytes` is the smallest of those that are larger than any that has arrived after them, or else `u16::MAX`.
+    /// Packets were lost. `bytes` is the smallest of those that are larger than any that has just arrived, or else `u16::MAX`.
     pub fn lost(&mut self, now: Time, bytes: u16) {
         self.is_doubtful |= matches!(self.search, Search::Largest | Search::UpTo(_));
         // A packet of a size that has been given up says nothing about the present one.
@@ -189,15 +192,15 @@ impl PacketSize {
         }
         (self.losses, self.suspect) = (self.losses + 1, self.suspect.min(bytes));
         if self.losses >= LOSSES_MAX {
+            let pause_ns = match now < self.wary_until {
+                true => NARROWED_PAUSE_NS,
+                false => FIRST_PAUSE_NS,
+            };
             if self.suspect <= self.mtu {
-                self.mtu = MTU_MIN;
+                (self.mtu, self.wary_until) = (MTU_MIN, now.plus(2 * NARROWED_PAUSE_NS));
             }
             self.has_outgrown = false;
-            match now < self.wary_until {
-                true => self.rest(now, NARROWED_PAUSE_NS),
-                false => self.rest(now, FIRST_PAUSE_NS),
-            }
-            self.wary_until = now.plus(2 * NARROWED_PAUSE_NS);
+            self.rest(now, pause_ns);
         }
     }
 
@@ -292,5 +295,42 @@ mod tests {
         assert!(search(&mut size, Time(NARROWED_PAUSE_NS), 6_000) > 0);
         assert_eq!(size.found_mtu(), Some(5_086));
         assert_eq!(search(&mut size, Time(SEARCH_AGAIN_NS), 6_000), 0);
+    }
+
+    #[test]
+    fn a_path_that_narrows_under_fragments_is_searched_as_soon_as_any_other() {
+        let mut size = PacketSize::new(Discovery::confirm(1_472), u16::MAX);
+        search(&mut size, Time(0), 1_472);
+        size.outgrow();
+        search(&mut size, Time(0), u16::MAX);
+        for bytes in [PACKET_BYTES_MAX, 1_472] {
+            (0..LOSSES_MAX).for_each(|_| size.lost(Time(0), bytes));
+        }
+        assert_eq!(size.mtu(), MTU_MIN);
+        search(&mut size, Time(FIRST_PAUSE_NS), 1_422);
+        assert_eq!(size.mtu(), TUNNEL_MTU);
+    }
+
+    #[test]
+    fn searches_that_fail_amid_losses_are_repeated_less_and_less_often_until_one_succeeds() {
+        let (mut size, mut now) = (
+            PacketSize::new(Discovery::confirm(1_472), u16::MAX),
+            Time(0),
+        );
+        for _episode in 0..2 {
+            for pause_s in [10, 20, 40, 80, 160, 320, 600, 600] {
+                let first = size.next_probe(now).expect("a search is due");
+                size.lost(now, u16::MAX);
+                size.probed(now, first, false);
+                search(&mut size, now, MTU_MIN);
+                now = now.plus(pause_s * 1_000_000_000);
+                assert_eq!(
+                    (size.next_probe(Time(now.0 - 1)), size.found_mtu()),
+                    (None, None)
+                );
+            }
+            search(&mut size, now, 1_472);
+            size.start_over(now);
+        }
     }
 }
