@@ -10,6 +10,7 @@ use synod_engine::ids::ReplicaId;
 
 use super::closed_ports::ClosedPorts;
 use super::keep_alive::{LOOK_EVERY, on_tick};
+use super::leader_watch::LeaderWatch;
 use super::line::{Line, Scratch};
 use super::orders::Call;
 use super::shared::Shared;
@@ -61,6 +62,7 @@ pub struct Lines {
     /// When to look at clients again, numbered because several may have the same time.
     alarms: BTreeMap<(Instant, u64), Arc<Shared>>,
     last_alarm: u64,
+    leader_watch: LeaderWatch,
     /// The end of the [`GRACE`] after a pause.
     timeouts_from: Option<Instant>,
     /// The maximum number of packets sent at once.
@@ -93,6 +95,7 @@ impl Lines {
             responses: VecDeque::new(),
             alarms: BTreeMap::new(),
             last_alarm: 0,
+            leader_watch: LeaderWatch::default(),
             timeouts_from: None,
             packets_max: usize::MAX,
         }
@@ -238,7 +241,14 @@ impl Lines {
 
     /// Sends what these clients have to say.
     pub fn attend(&mut self, clients: &Arc<Shared>) {
-        let deadline = clients.drive(|at| self.connections.note_output(at));
+        let mut sends = false;
+        let deadline = clients.drive(|at| {
+            self.connections.note_output(at);
+            sends = true;
+        });
+        if sends && deadline.is_some() {
+            self.leader_watch.note_sent(clients, self.now);
+        }
         self.schedule(clients, deadline);
     }
 
@@ -279,6 +289,7 @@ impl Lines {
             clients.expire();
             self.attend(&clients);
         }
+        (self.leader_watch).expire(self.now, |at| self.connections.note_output(at));
         while let Some(at) = self.connections.next_expired(self.now) {
             self.expire(at);
         }
@@ -315,7 +326,11 @@ impl Lines {
 
     /// When the next turn is due, even if nothing arrives.
     pub fn deadline(&self) -> Option<Instant> {
-        let timeouts = [self.connections.deadline(), self.next_alarm()];
+        let timeouts = [
+            self.connections.deadline(),
+            self.next_alarm(),
+            self.leader_watch.deadline(),
+        ];
         let timeout = self.timeouts_from.or(timeouts.into_iter().flatten().min());
         let unread = self.has_unread().then_some(self.now);
         timeout.into_iter().chain(unread).min()
@@ -437,53 +452,4 @@ impl Lines {
 }
 
 #[cfg(test)]
-mod tests {
-    use synod_engine::client::{Session, SessionConfig};
-    use synod_engine::ids::{ReplicaSet, Time};
-    use synod_engine::wire::client::ReadMode;
-
-    use super::*;
-    use crate::MTU_MIN;
-    use crate::client::member::Member;
-    use crate::client::search::Search;
-    use crate::client::tests::searching::config;
-
-    fn unconnected() -> (Lines, Arc<Shared>, Instant) {
-        let search = Search::new(ReplicaSet::first(3), 1);
-        let clients = Arc::new(Shared::new(search, Arc::default()));
-        let paths = Paths::new(MTU_MIN, Arc::default(), |_| None);
-        let now = Instant::now();
-        (Lines::new((paths, false, None), MTU_MIN, now), clients, now)
-    }
-
-    #[test]
-    fn an_earlier_alarm_replaces_the_later_one() {
-        let (mut lines, clients, now) = unconnected();
-        let after = |ms| Some(now + Duration::from_millis(ms));
-        for ms in [500, 20, 300, 10] {
-            lines.schedule(&clients, after(ms));
-        }
-        assert_eq!((lines.deadline(), lines.alarms.len()), (after(10), 1));
-    }
-
-    #[test]
-    fn after_a_pause_nothing_times_out_before_its_answer_can_be_read() {
-        let (mut lines, clients, now) = unconnected();
-        let mut reader = Session::reader(SessionConfig {
-            deadline_ns: 0,
-            ..config(4, ReadMode::Stale)
-        });
-        reader.query(Time(0), vec![0; 4].into(), 1).unwrap();
-        let at = clients.join(Member::new(reader, 4));
-        let resumed = now + PAUSE_MIN;
-        let turns = [resumed, resumed + GRACE / 2, resumed + GRACE].map(|now| {
-            lines.begin(now);
-            lines.attend(&clients);
-            lines.process();
-            let open = clients.lock().member(at).session.outstanding_queries();
-            (open, lines.deadline())
-        });
-        let waits = (1, Some(resumed + GRACE));
-        assert_eq!(turns, [waits, waits, (0, None)]);
-    }
-}
+mod tests;

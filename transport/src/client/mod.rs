@@ -12,6 +12,7 @@ mod detached;
 mod dialling;
 mod error;
 mod keep_alive;
+mod leader_watch;
 mod line;
 mod lines;
 mod member;

@@ -52,20 +52,31 @@ impl Session {
 
     /// When the target has been silent for too long.
     fn overdue_at(&self) -> Option<Time> {
-        let after = |since: Time, runs: &Runs| {
+        let after = |(since, runs): (Time, &Runs)| {
             let factor = (self.retry_factor).max(1 + u64::from(since < self.slow_until));
             since.plus(runs.patience_ns(self.config.retry_after_ns * factor))
         };
+        self.awaited().map(after).min()
+    }
+
+    /// When the leader's next answer has taken longer than usual, and at least `min_ns`. `None` if it owes none.
+    pub fn late_at(&self, min_ns: u64) -> Option<Time> {
+        let after = |(since, runs): (Time, &Runs)| since.plus(runs.patience_ns(min_ns));
+        self.awaited().map(after).min()
+    }
+
+    /// The commands and the queries that wait for the target, and since when.
+    fn awaited(&self) -> impl Iterator<Item = (Time, &Runs)> {
         let waiting = match self.phase {
             Phase::Opening { .. } | Phase::Closing { .. } => true,
             Phase::Open(_) => !self.runs.is_empty(),
             Phase::Over => false,
         };
-        let commands = waiting.then(|| after(self.waiting_since, &self.runs));
+        let commands = waiting.then_some((self.waiting_since, &self.runs));
         let queries = self.queries.waiting_since();
         let queries = queries.filter(|_| !self.config.reads.is_for_any_replica());
-        let queries = queries.map(|since| after(since, self.queries.runs()));
-        commands.into_iter().chain(queries).min()
+        let queries = queries.map(|since| (since, self.queries.runs()));
+        commands.into_iter().chain(queries)
     }
 
     pub(super) fn on_not_leader(&mut self, now: Time, from: ReplicaId) {

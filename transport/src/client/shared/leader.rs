@@ -1,6 +1,7 @@
 //! What clients learn about the leader, and to whom they connect because of that.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use synod_engine::ids::{Ballot, ReplicaId, ReplicaSet, Time};
 use synod_engine::wire::client::ServerMessage;
@@ -8,6 +9,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::{Core, Shared};
 use crate::address::Address;
+use crate::client::leader_watch::SILENCE_MIN;
 
 /// Each of many sessions reports its silence again and again, but one inquiry serves them all.
 const DOUBTS_APART_NS: u64 = 250_000_000;
@@ -156,6 +158,24 @@ impl Core {
             self.replica(leader).needs_ping = true;
             self.unsent.insert(leader);
         }
+    }
+
+    /// Pings the leader if it is silent and an answer is late, and tells `sends` its connection. Returns how soon to look again, if at all.
+    pub fn ping_late_leader(&mut self, now: Time, sends: impl FnOnce(usize)) -> Option<Duration> {
+        let min_ns = SILENCE_MIN.as_nanos() as u64;
+        let mut members = self.members.iter().flatten();
+        let late_at = members.find_map(|member| member.session.late_at(min_ns))?;
+        let (_, leader) = self.search.leader()?;
+        let state = self.replica(leader);
+        let (connection, _) = state.up.as_ref().filter(|_| !state.is_missed())?;
+        let due = late_at.max(state.heard_at.plus(min_ns));
+        if now < due {
+            return Some(Duration::from_nanos(due.since(now)));
+        }
+        sends(*connection);
+        state.needs_ping = true;
+        // The port of a large process closes late, and a leader that is only slow must not get many pings. So their distance doubles.
+        Some(SILENCE_MIN + Duration::from_nanos(now.since(due)))
     }
 
     /// A replica says who leads.

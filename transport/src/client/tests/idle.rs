@@ -2,7 +2,14 @@
 
 use std::time::Duration;
 
+use synod_engine::client::Session;
+use synod_engine::ids::Ballot;
+use synod_engine::wire::client::ReadMode;
+
+use super::searching::config;
 use super::{REPLICA, World, started};
+use crate::client::leader_watch::SILENCE_MIN;
+use crate::client::member::Member;
 use crate::endpoint::{CLIENT_IDLE_TIMEOUT, CLIENT_KEEP_ALIVE, CROWD_FROM, CROWD_IDLE_TIMEOUT};
 
 const CLIENTS: usize = 2 * CROWD_FROM;
@@ -87,4 +94,23 @@ fn a_whole_crowd_learns_at_once_that_its_replica_has_restarted() {
     pass(&mut world, Duration::from_secs(1));
     let returned = world.counters.gateway_accepted.get() as usize - CLIENTS;
     assert_eq!(returned, CLIENTS);
+}
+
+/// This replica acknowledges their requests, but opens no sessions.
+#[test]
+fn of_many_connections_that_wait_for_their_leader_one_pings_it() {
+    let mut world = World::new(20, Duration::from_micros(50));
+    world.until_connected(20);
+    pass(&mut world, CLIENT_KEEP_ALIVE / 4);
+    for at in 0..20 {
+        let clients = world.clients.clients(at);
+        clients.hear(Ballot::ZERO, REPLICA);
+        clients.join(Member::new(Session::new(config(1, ReadMode::Quorum)), 1));
+    }
+    pass(&mut world, SILENCE_MIN - Duration::from_millis(2));
+    let before = world.carried;
+    // Sessions go by the real clock.
+    std::thread::sleep(SILENCE_MIN);
+    pass(&mut world, SILENCE_MIN);
+    assert_eq!(world.carried - before, 2, "a ping and its acknowledgement");
 }

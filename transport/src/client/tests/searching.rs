@@ -92,6 +92,31 @@ fn another_replica_is_called_as_soon_as_the_leaders_port_refuses_a_packet() {
     assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
 }
 
+/// Nothing else would make its port refuse a packet.
+#[test]
+fn a_leader_is_pinged_less_and_less_often_while_it_owes_an_answer() {
+    let clients = connected_to_two();
+    clients.hear(Ballot::ZERO, REPLICA);
+    let pings_ms = |from: Time| {
+        let (mut now, mut pings, mut core) = (from, Vec::new(), clients.lock());
+        while now.since(from) < 500_000_000
+            && let Some(wait) =
+                core.ping_late_leader(now, |_| pings.push(now.since(from) / 1_000_000))
+        {
+            now = now.plus(wait.as_nanos() as u64);
+        }
+        pings
+    };
+    assert!(pings_ms(clients.now()).is_empty());
+    clients.join(Member::new(Session::new(config(1, ReadMode::Quorum)), 1));
+    clients.drive(|_| {});
+    let heard_at = clients.now().plus(1_000_000_000);
+    clients.lock().replica(REPLICA).heard_at = heard_at;
+    assert_eq!(pings_ms(heard_at), [30, 60, 120, 240, 480]);
+    clients.doubt(REPLICA);
+    assert!(pings_ms(heard_at).is_empty());
+}
+
 /// Sessions that wait cause inquiries. To pass each answer on to 10,000 connections took a third of their thread.
 #[test]
 fn siblings_hear_of_the_same_leader_again_only_if_it_was_away() {
