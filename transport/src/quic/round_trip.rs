@@ -60,10 +60,8 @@ impl RoundTrip {
         self.min = self.min.min(latest);
         self.period_min = self.period_min.min(latest.saturating_sub(delay));
         self.period_measurements = self.period_measurements.saturating_add(1);
-        let adjusted = match latest >= self.min + delay {
-            true => latest - delay,
-            false => latest,
-        };
+        // The standard subtracts all or nothing. But where every acknowledgement is delayed, a `min` that is too long is never corrected.
+        let adjusted = latest.saturating_sub(delay).max(self.min);
         self.variation = (3 * self.variation + self.smoothed.abs_diff(adjusted)) / 4;
         self.smoothed = (7 * self.smoothed + adjusted) / 8;
         // All that was in flight then has met the same pause.
@@ -128,7 +126,7 @@ mod tests {
         estimate.measure(Time(0), 6_800, 5_000);
         assert_eq!(estimate.smoothed(), 1_100);
         estimate.measure(Time(0), 1_900, 5_000);
-        assert_eq!((estimate.smoothed(), estimate.min()), (1_200, 1_000));
+        assert_eq!((estimate.smoothed(), estimate.min()), (1_087, 1_000));
     }
 
     #[test]
@@ -151,5 +149,15 @@ mod tests {
             }
             assert_eq!(estimate.min(), expected);
         }
+    }
+
+    /// As with a spare connection that began on a busy machine. After a failover, its backlog is paced by this estimate.
+    #[test]
+    fn the_delay_is_not_taken_for_a_path_that_is_shorter_than_it_first_seemed() {
+        let mut estimate = RoundTrip::guessed(500_000);
+        for second in 0..100 {
+            estimate.measure(Time(second * 1_000_000_000), 10_100_000, 10_000_000);
+        }
+        assert_eq!(estimate.usual(), 500_000);
     }
 }
