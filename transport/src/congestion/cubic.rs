@@ -8,7 +8,7 @@ use crate::paths::ETHERNET_MTU;
 const INITIAL_WINDOW_BYTES: f64 = 1024.0 * 1024.0;
 const PACKETS_MIN: f64 = 2.0;
 /// After an outage, a connection may send as much as a new one would on an Ethernet. The two packets of the standard take several more round trips.
-const RESTART_BYTES: f64 = super::PACKETS_FIRST as f64 * ETHERNET_MTU as f64;
+pub const RESTART_BYTES: u64 = super::PACKETS_FIRST * ETHERNET_MTU as u64;
 /// The standard grows by packets. Ours are up to 44 times as large as those of an Ethernet, and would overflow a queue that much more often.
 const STEP_BYTES_MAX: f64 = ETHERNET_MTU as f64;
 /// What remains of the window after a loss, how fast it then grows, and the growth that makes it as fair as Reno.
@@ -80,6 +80,15 @@ impl Cubic {
         }
     }
 
+    /// If the window has not been the limit for long, what once reduced it is probably gone. Slow start finds that out, as for a new connection.
+    #[inline]
+    pub fn age(&mut self, now: Time) {
+        if now.since(self.changed_at) >= super::CONGESTED_NS {
+            self.window = self.window.max(RESTART_BYTES as f64);
+            self.threshold = f64::INFINITY;
+        }
+    }
+
     /// The window is at most this, and doubles from there up to the threshold.
     pub fn restart_from(&mut self, bytes: u64) {
         self.window = self.window.min(bytes as f64);
@@ -98,7 +107,7 @@ impl Cubic {
         self.peak_at = now.plus((seconds * 1e9) as u64);
         (self.reno, self.changed_at) = (self.threshold, now);
         self.window = match is_persistent {
-            true => RESTART_BYTES
+            true => (RESTART_BYTES as f64)
                 .min(self.threshold / 2.0)
                 .max(PACKETS_MIN * mtu),
             false => self.threshold,
@@ -141,7 +150,7 @@ mod tests {
     fn after_a_dead_path_the_window_doubles_up_to_its_threshold() {
         let mut cubic = Cubic::default();
         cubic.reduce(Time(0), true, MTU);
-        assert_eq!(cubic.window(MTU), RESTART_BYTES as u64);
+        assert_eq!(cubic.window(MTU), RESTART_BYTES);
         assert!((734..850).contains(&windows(&mut cubic, 1)[0]));
     }
 }

@@ -49,8 +49,8 @@ pub struct Recovery {
     last_sent_at: Time,
     /// When the oldest packet is lost, if a later one has arrived.
     loss_at: Option<Time>,
-    /// The number and size of a large packet that has arrived. Earlier ones that are no larger were not lost for their size.
-    large_arrival: (u64, u16),
+    /// Packets below this number were already missing when a loss last counted against the size of packets. They don't count again.
+    suspected_end: u64,
     /// The last packet that has left the list was lost.
     is_in_gap: bool,
     /// Only after the first loss.
@@ -112,7 +112,7 @@ impl Recovery {
             acked_end: 0,
             last_sent_at: Time(0),
             loss_at: None,
-            large_arrival: (0, 0),
+            suspected_end: 0,
             is_in_gap: false,
             reordering: None,
             lossy_until: Time(0),
@@ -246,6 +246,8 @@ impl Recovery {
             Some(Fate::Lost) => self.congestion.keep_reductions(),
             None => {}
         }
+        // No window could slow down such a sender, and its packets would never widen one again.
+        let is_light = self.is_idle && self.in_flight_bytes < u64::from(MTU_MIN);
         let acked = self.mark(now, ack, &mut settle);
         self.acked_end = self.acked_end.max(ack.newest.end);
         if acked.packets > 0 {
@@ -259,8 +261,10 @@ impl Recovery {
                     self.round_trip.age(now);
                 }
             }
-            if is_newest {
-                self.count_marks(now, ack.marks, &acked);
+            if is_newest && self.count_marks(ack.marks, acked.packets) && !is_light {
+                self.losses.events += 1;
+                let sent_at = acked.newest_at.unwrap_or(self.last_sent_at);
+                self.congestion.congested(now, sent_at, false, 0);
             }
         }
         self.find_losses(now, acked.bytes_max, settle);
@@ -286,10 +290,6 @@ impl Recovery {
                 }
                 acked.packets += 1;
                 acked.bytes_max = acked.bytes_max.max(packet.bytes);
-                let (number, bytes) = self.large_arrival;
-                if number < oldest || packet.bytes >= bytes && packet.number > number {
-                    self.large_arrival = (packet.number, packet.bytes);
-                }
                 if packet.number + 1 == ack.newest.end {
                     acked.newest_at = Some(packet.at);
                 }
@@ -313,24 +313,19 @@ impl Recovery {
         acked
     }
 
-    fn count_marks(&mut self, now: Time, counted: Option<[u64; 3]>, acked: &Acked) {
+    /// Returns whether a router has reported congestion.
+    fn count_marks(&mut self, counted: Option<[u64; 3]>, acked_packets: u64) -> bool {
         let Some([plain_before, _, congested_before]) = self.marks else {
-            return;
+            return false;
         };
         // Something on the path removes or changes marks if they don't add up.
         self.marks = counted.filter(|&[plain, other, congested]| {
             let have_grown = plain >= plain_before && congested >= congested_before;
-            let expected = plain_before + congested_before + acked.packets;
+            let expected = plain_before + congested_before + acked_packets;
             have_grown && other == 0 && plain + congested >= expected
         });
-        if self
-            .marks
+        self.marks
             .is_some_and(|[.., congested]| congested > congested_before)
-        {
-            self.losses.events += 1;
-            let sent_at = acked.newest_at.unwrap_or(self.last_sent_at);
-            self.congestion.congested(now, sent_at, false, 0);
-        }
     }
 
     /// Removes packets from the list as long as they are acknowledged or lost. Packets of up to `arrived_bytes` have just arrived.
@@ -369,11 +364,13 @@ impl Recovery {
             (self.reordering.get_or_insert_default()).watch(packet.number, packet.at);
             (lost_bytes, lost_at) = (lost_bytes + u64::from(packet.bytes), packet.at);
             gap_ns = gap_ns.max(packet.at.since(*gap_began.get_or_insert(packet.at)));
-            let (number, bytes) = self.large_arrival;
-            let is_cleared = packet.number < number && packet.bytes <= bytes;
-            if packet.bytes > arrived_bytes.max(MTU_MIN) && !is_cleared {
+            let is_counted = packet.number < self.suspected_end;
+            if packet.bytes > arrived_bytes.max(MTU_MIN) && !is_counted {
                 suspect = suspect.min(packet.bytes);
             }
+        }
+        if suspect < u16::MAX {
+            self.suspected_end = self.acked_end;
         }
         if lost_bytes > 0 {
             self.in_flight_bytes -= lost_bytes;

@@ -306,6 +306,20 @@ fn marks_of_routers_close_the_window_and_are_given_up_where_they_are_erased() {
     }
 }
 
+/// They are due to other traffic, and no window could make this sender any slower.
+#[test]
+fn marks_on_heartbeats_leave_the_window() {
+    let mut pair = Pair::linked(OURS, 8, CALM);
+    pair.run(SECOND);
+    pair.path.mark = |mark| mark.and(Some(EcnCodepoint::Ce));
+    for _ in 0..20 {
+        pair.ends[CALLER].ours().ping();
+        pair.run(SECOND / 10);
+    }
+    let recovery = &pair.ends[CALLER].ours().established().recovery;
+    assert!(recovery.window() > 10_000 && recovery.is_markable());
+}
+
 #[test]
 fn an_answer_that_is_demanded_shortens_only_that_silence() {
     for (lost_percent, has_ended) in [(100, true), (0, false)] {

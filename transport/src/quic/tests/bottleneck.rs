@@ -30,6 +30,8 @@ pub struct Link {
     pub round_trip_ns: u64,
     /// What would wait longer is dropped.
     pub queue_ns: u64,
+    /// Nothing waits. A token bucket lets through what that queue would have taken.
+    pub is_policed: bool,
     pub lost_percent: u64,
     /// These packets take `detour_ns` longer.
     pub detour_percent: u64,
@@ -41,6 +43,7 @@ pub const LINK: Link = Link {
     mbit_per_s: 200,
     round_trip_ns: 10 * MS,
     queue_ns: 100 * MS,
+    is_policed: false,
     lost_percent: 0,
     detour_percent: 0,
     detour_ns: 0,
@@ -91,6 +94,7 @@ struct Sender {
     recovery: Recovery,
     acks: Acks,
     next_number: u64,
+    bytes_max: u16,
     packets: Packets,
 }
 
@@ -181,6 +185,11 @@ impl Bottleneck {
         (0..MS / 10 / self.step_ns()).for_each(|_| self.step());
     }
 
+    /// From now on, the packets of the first sender have at most this size.
+    pub fn limit_packets(&mut self, bytes_max: u16) {
+        self.senders[0].bytes_max = bytes_max;
+    }
+
     fn offer(&mut self, waiting: u64) {
         for sender in &mut self.senders {
             sender.packets = Packets {
@@ -231,7 +240,11 @@ impl Bottleneck {
         self.free_at = self.now.plus(wait_ns + self.packet_ns());
         let has_detour = self.random.below(100) < self.link.detour_percent;
         let detour_ns = u64::from(has_detour) * self.link.detour_ns;
-        self.depart(self.free_at.plus(detour_ns), at, packet);
+        let passed_at = match self.link.is_policed {
+            true => self.now,
+            false => self.free_at,
+        };
+        self.depart(passed_at.plus(detour_ns), at, packet);
     }
 
     fn depart(&mut self, time: Time, at: usize, packet: Packet) {
@@ -266,6 +279,7 @@ impl Sender {
             recovery: Recovery::new(round_trip, size, delay_ns, u64::MAX),
             acks,
             next_number: 0,
+            bytes_max: u16::MAX,
             packets: Packets::default(),
         }
     }
@@ -295,7 +309,7 @@ impl Sender {
         recovery.sent(Sent {
             number,
             at: now,
-            bytes: recovery.size.packet_bytes(),
+            bytes: self.bytes_max.min(recovery.size.packet_bytes()),
             is_size_probe: false,
             is_acked: false,
             contents: Contents::default(),

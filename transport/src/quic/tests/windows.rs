@@ -183,9 +183,21 @@ fn a_long_link_is_soon_full_again_when_heavy_losses_have_ended() {
     assert!(outcome.used > 0.95, "{outcome:?}");
 }
 
-/// On a path that reorders, each of them is found by a timer of its own.
 #[test]
 fn losses_in_a_row_are_no_black_hole_if_a_later_packet_of_their_size_has_arrived() {
+    assert_eq!(
+        mtu_after_burst_of_losses(LINK.packet_bytes),
+        LINK.packet_bytes
+    );
+}
+
+#[test]
+fn one_burst_of_losses_is_no_black_hole_although_only_its_short_end_has_arrived() {
+    assert_eq!(mtu_after_burst_of_losses(100), LINK.packet_bytes);
+}
+
+/// On a path that reorders, each loss is found by a timer of its own.
+fn mtu_after_burst_of_losses(survivor_bytes: u16) -> u16 {
     let mut bottleneck = Bottleneck::new(
         Link {
             detour_percent: 20,
@@ -196,15 +208,13 @@ fn losses_in_a_row_are_no_black_hole_if_a_later_packet_of_their_size_has_arrived
     );
     (0..1_000).for_each(|_| bottleneck.trickle());
     bottleneck.run(100);
-    for lost_percent in [100, 100, 100, 100, 100, 100, 0] {
-        bottleneck.link = Link {
-            lost_percent,
-            ..LINK
-        };
-        bottleneck.trickle();
-    }
+    bottleneck.link.lost_percent = 100;
+    (0..6).for_each(|_| bottleneck.trickle());
+    bottleneck.link = LINK;
+    bottleneck.limit_packets(survivor_bytes);
+    bottleneck.trickle();
     bottleneck.run(50);
-    assert_eq!(bottleneck.mtu(), LINK.packet_bytes);
+    bottleneck.mtu()
 }
 
 #[test]
@@ -286,5 +296,76 @@ fn a_sender_leaves_room_in_a_full_socket_and_still_fills_its_link() {
             let is_right = outcome.used > 0.98 && queue_ms.contains(&outcome.queue_max_ms);
             assert!(is_right, "{round_trip_ns} ns, {socket:?}: {outcome:?}");
         }
+    }
+}
+
+/// The round trips that a megabyte takes on a long path with this past.
+fn round_trips_after(past: impl FnOnce(&mut Bottleneck)) -> f64 {
+    let round_trip_ns = 80 * MS;
+    let mut path = Bottleneck::new(
+        Link {
+            round_trip_ns,
+            ..LINK
+        },
+        1,
+    );
+    past(&mut path);
+    heartbeats(&mut path, 0, 2);
+    path.limit_packets(u16::MAX);
+    path.burst(700)
+}
+
+fn heartbeats(path: &mut Bottleneck, lost_percent: u64, seconds: u64) {
+    path.link.lost_percent = lost_percent;
+    path.limit_packets(100);
+    for _ in 0..10 * seconds {
+        path.trickle();
+        path.run(100);
+    }
+}
+
+/// A link between two followers carries only heartbeats, which never widen its window. After a failover it carries everything.
+#[test]
+fn outages_do_not_wear_down_the_window_of_an_idle_link() {
+    let [new, worn] = [0, 5].map(|outages| {
+        round_trips_after(|path| {
+            for lost_percent in [0, 100].repeat(outages) {
+                heartbeats(path, lost_percent, 2);
+            }
+        })
+    });
+    println!("{new:.1} round trips, and {worn:.1} after outages");
+    assert!(worn < new + 1.0);
+}
+
+#[test]
+fn congestion_is_forgotten_after_a_minute_of_heartbeats() {
+    let [soon, later] = [0, 60].map(|seconds| {
+        round_trips_after(|path| {
+            path.link.lost_percent = 30;
+            path.saturate(5_000);
+            heartbeats(path, 0, seconds);
+        })
+    });
+    println!("{soon:.1} round trips, and {later:.1} a minute later");
+    assert!(later < soon * 0.6);
+}
+
+/// Nothing but losses tells of its rate.
+#[test]
+fn a_policer_is_kept_busy() {
+    for (round_trip_ns, lost_max) in [(MS / 10, 0.3), (MS, 0.1), (20 * MS, 0.02)] {
+        let link = Link {
+            round_trip_ns,
+            queue_ns: 10 * MS,
+            is_policed: true,
+            ..LINK
+        };
+        let mut path = Bottleneck::new(link, 1);
+        let [_, outcome] = [1_500; 2].map(|ms| path.saturate(ms));
+        assert!(
+            outcome.used > 0.9 && outcome.lost < lost_max,
+            "{round_trip_ns} ns: {outcome:?}"
+        );
     }
 }

@@ -25,7 +25,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "transport/src/quic/recovery.rs",
-            "&& «!is_cleared»",
+            "&& «!is_counted»",
             "true",
         )],
     ),
