@@ -56,6 +56,8 @@ pub struct Election {
     gone: ReplicaSet,
     /// Candidacies since a leader was last heard, or this replica had a value chosen.
     attempts: u32,
+    /// Since a leader was last heard, it has let the peers go first that have more values.
+    has_given_way: bool,
     /// The role in the last heartbeat, so that a change is reported immediately.
     last_role: Option<HeartbeatRole>,
     random: SplitMix64,
@@ -102,6 +104,7 @@ impl Election {
             look_again_at: now,
             gone: ReplicaSet::EMPTY,
             attempts: 0,
+            has_given_way: false,
             last_role: None,
             random,
         }
@@ -195,6 +198,7 @@ impl Election {
         self.gone.remove(ballot.replica);
         self.leader = Some((ballot, now));
         self.leader_is_excused = false;
+        self.has_given_way = false;
         (self.attempts, self.retired_until) = (0, Time(0));
         let jitter = self.random.below(config.timers.election_jitter_ns);
         let timeout_ns = self.round_trips.timeout_ns(ballot.replica, config);
@@ -359,7 +363,8 @@ impl Election {
             self.campaign_at = now.plus(self.round_trips.longest_timeout_ns(config));
             return false;
         }
-        true
+        self.give_way(now, config, candidacy);
+        now >= self.campaign_at
     }
 
     /// Whether a heartbeat is due, because of the time or because the role has changed.

@@ -201,7 +201,9 @@ impl Replica {
         download.round_trip_ns = round_trips.ns(source);
         // Another source begins again, so one that is alive gets as long as several parts may take.
         let mut patience_ns = round_trips.timeout_ns(source, &self.config);
-        if self.election.is_heard_by(now, &self.config, source) {
+        if self.election.has_departed(now, source, &self.config) {
+            patience_ns = round_trips.silence_ns(source, &self.config);
+        } else if self.election.is_heard_by(now, &self.config, source) {
             patience_ns += round_trips.cold_ns(source)
                 + SNAPSHOT_PARTS_AHEAD * download.part_ns(&self.config.limits);
         }

@@ -121,3 +121,25 @@ fn a_follower_is_needed_just_after_its_restart() {
 fn a_follower_is_needed_that_has_missed_more_than_memory_holds() {
     check_return(100 << 10, |process| process);
 }
+
+/// A few slots may have hundreds of megabytes, and the others would wait while it fetches them.
+#[test]
+fn a_follower_that_lacks_chosen_values_rarely_succeeds_the_leader() {
+    let wins = |seed: &u64| {
+        let mut cluster = Cluster::new(5, *seed);
+        cluster.run_until_led();
+        let laggard = cluster
+            .find(|replica| !replica.leads())
+            .expect("a follower");
+        cluster.run_for(100 * MS);
+        let process = cluster.disconnect(laggard);
+        cluster.value_bytes = 100;
+        cluster.run_for(10 * MS);
+        cluster.kill(cluster.leader().expect("it still leads"));
+        cluster.connect(process);
+        cluster.run_until_led();
+        cluster.leader() == Some(laggard)
+    };
+    let seeds: Vec<u64> = (0..100).filter(wins).collect();
+    assert!(seeds.len() <= 2, "seeds {seeds:?}");
+}

@@ -8,19 +8,23 @@ use synod_engine::seams::RoundTrip;
 use super::ballot;
 use super::one::{MS, One, accept, config, heartbeat, leading, set, value};
 
+/// The heartbeat of a follower whose log begins at this slot.
+fn trimmed(floor: u64) -> Message {
+    let Message::Heartbeat(mut trimmed) = heartbeat(ballot(1, 2), HeartbeatRole::Follower, 99)
+    else {
+        unreachable!("it is a heartbeat");
+    };
+    trimmed.trim_floor = Slot(floor);
+    Message::Heartbeat(trimmed)
+}
+
 #[test]
 fn a_source_that_is_silent_is_given_up_for_the_next_one() {
     let mut one = One::new(config(3));
     let mut asked = Vec::new();
     for _ in 0..150 {
         for (peer, floor) in [(2, 90), (3, 80)] {
-            let Message::Heartbeat(mut heartbeat_of_peer) =
-                heartbeat(ballot(1, 2), HeartbeatRole::Follower, 99)
-            else {
-                unreachable!("it is a heartbeat");
-            };
-            heartbeat_of_peer.trim_floor = Slot(floor);
-            one.receive(peer, Message::Heartbeat(heartbeat_of_peer));
+            one.receive(peer, trimmed(floor));
         }
         let now = one.now / MS;
         let sent = one.at(now + 50).tick();
@@ -44,12 +48,7 @@ fn a_source_that_has_died_is_not_waited_for_as_long_as_a_slow_one() {
             true => 2,
             false => 3,
         };
-        let Message::Heartbeat(mut trimmed) = heartbeat(ballot(1, 2), HeartbeatRole::Follower, 99)
-        else {
-            unreachable!("it is a heartbeat");
-        };
-        trimmed.trim_floor = Slot(90);
-        one.receive(alive, Message::Heartbeat(trimmed));
+        one.receive(alive, trimmed(90));
         let now = one.now / MS;
         let sent = one.at(now + 50).tick().into_iter();
         let fetches = sent.filter(|each| matches!(each.message, Message::FetchSnapshot(_)));
@@ -57,6 +56,29 @@ fn a_source_that_has_died_is_not_waited_for_as_long_as_a_slow_one() {
     }
     asked.dedup();
     assert_eq!(asked, [set(&[2]), set(&[3])]);
+}
+
+#[test]
+fn a_source_whose_port_is_closed_is_given_up_when_its_heartbeat_is_overdue() {
+    for (is_alive, expected) in [(true, vec![set(&[2])]), (false, vec![set(&[2]), set(&[3])])] {
+        let (mut one, mut asked, mut beats) = (One::new(config(3)), Vec::new(), 0);
+        while beats < 4 {
+            let mut sent = Vec::new();
+            if is_alive || asked.is_empty() {
+                sent.extend(one.receive(2, trimmed(90)));
+            }
+            if !asked.is_empty() {
+                sent.extend(one.step(Input::PeerGone(ReplicaId(2))));
+                beats += 1;
+            }
+            sent.extend(one.receive(3, trimmed(80)));
+            sent.extend(one.at(one.now / MS + 25).tick());
+            sent.retain(|each| matches!(each.message, Message::FetchSnapshot(_)));
+            asked.extend(sent.iter().map(|each| each.to));
+        }
+        asked.dedup();
+        assert_eq!(asked, expected);
+    }
 }
 
 /// By what the peers say that they hear, and not by silence: one lost packet must not cost a whole snapshot.

@@ -1,6 +1,6 @@
 //! Nobody waits out a timeout for a leader, a candidate or a veto that is known to be gone.
 
-use super::Election;
+use super::{Candidacy, Election};
 use crate::config::Config;
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::HeartbeatRole;
@@ -104,6 +104,21 @@ impl Election {
     pub fn hasten_campaign(&mut self, from: Time, config: &Config) {
         let from = from.max(self.retired_until);
         self.campaign_at = self.campaign_at.min(self.soon_after(from, config));
+    }
+
+    /// Even a few slots may take long to fetch. So a replica that lacks chosen values stands after those that have them, unless they are late.
+    pub(super) fn give_way(&mut self, now: Time, config: &Config, own: Candidacy) {
+        let is_behind = self
+            .present(now, config)
+            .any(|(_, last)| last.commit_index > own.last);
+        if is_behind && !std::mem::replace(&mut self.has_given_way, true) {
+            self.campaign_at = now.plus(2 * config.timers.election_jitter_ns / GONE_JITTER_SHARE);
+        }
+    }
+
+    /// Whether the process of this peer is said to have ended, and its heartbeat is overdue.
+    pub fn has_departed(&self, now: Time, peer: ReplicaId, config: &Config) -> bool {
+        self.gone.contains(peer) && self.missed_at(peer, config).is_none_or(|at| at <= now)
     }
 
     /// When the next heartbeat of this peer is overdue.

@@ -85,6 +85,7 @@ impl Election {
             })
             .max_by_key(|(replica, heartbeat)| {
                 (
+                    !self.gone.contains(*replica),
                     heartbeat.heard_from.contains(config.replica),
                     self.is_near(now, config, *replica),
                     heartbeat.role != HeartbeatRole::Leader,
