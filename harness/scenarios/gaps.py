@@ -12,14 +12,26 @@ def gaps(runs):
     ]
     figures = {}
     for name, replicas, steps in cases:
-        faults = [f"{action} at {start + after}ms for {length}ms" for start in range(1000, 20_000, 2000) for action, after, length in steps]
-        flags = ["--replicas", replicas, "--leader", 1, "--clients", 1, "--rate", 5000, *(word for fault in faults for word in ("--fault", fault))]
-        (results,) = runs.several(flags, seconds=21, warmup=0)
-        each = [fault.get("gap_ms", 0) for result in results for fault in result["faults"]]
-        longest = [max(each[at : at + len(steps)]) for at in range(0, len(each), len(steps))]
-        figures[f"{name}: gap, ms"] = summary(longest)
-        figures[f"{name}: over 150 ms, of {len(longest)}"] = {"value": sum(gap > 150 for gap in longest)}
+        figures |= ten_times(runs, name, ["--replicas", replicas, "--clients", 1, "--rate", 5000], steps, 150)
     return figures
+
+
+def waiting_client(runs):
+    """The request of a lone client has usually been acknowledged when its leader dies. The follower that dies too may be its spare."""
+    file = runs.arguments.out / "waiting-client.toml"
+    file.write_text("all = { delay_ms = 15 }\n")
+    load = ["--replicas", 5, "--network", file, "--clients", 1, "--outstanding", 1]
+    return ten_times(runs, "the leader and a follower", load, [("kill follower", 0, 700), ("kill leader", 0, 700)], 400)
+
+
+def ten_times(runs, name, load, steps, long_ms):
+    """Each step has an action, and when it begins and how long it lasts in ms."""
+    faults = [f"{action} at {start + after}ms for {length}ms" for start in range(1000, 20_000, 2000) for action, after, length in steps]
+    flags = [*load, "--leader", 1, *(word for fault in faults for word in ("--fault", fault))]
+    (results,) = runs.several(flags, seconds=21, warmup=0)
+    each = [fault.get("gap_ms", 0) for result in results for fault in result["faults"]]
+    longest = [max(each[at : at + len(steps)]) for at in range(0, len(each), len(steps))]
+    return {f"{name}: gap, ms": summary(longest), f"{name}: over {long_ms} ms, of {len(longest)}": {"value": sum(gap > long_ms for gap in longest)}}
 
 
 def absent_follower(runs):

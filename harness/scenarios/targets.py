@@ -28,7 +28,7 @@ from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from disk import disk, first_write
 from far import far_outages, far_reads, far_returns, far_snapshot, stalling_disks
-from gaps import absent_follower, gaps
+from gaps import absent_follower, gaps, waiting_client
 from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients, overload, probes, returns, shared_connections
 from paths import paths, random_paths
 from reference import reference
@@ -338,6 +338,7 @@ ROWS = [
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),
     ("gaps", "loopback, larger clusters and two ends at once", 6, gaps),
+    ("waiting-client", "five replicas 15 ms apart, two die while a client waits", 2, waiting_client),
     ("absent", "loopback, a follower stays down", 4, absent_follower),
     ("second-kill", "loopback, two kills at the peak, a state of 100 MB", 8, second_kill),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
