@@ -149,7 +149,7 @@ impl Congestion {
 
     /// Packets were lost, of which the last was `sent` then. With no bytes lost, a router has marked one.
     pub fn congested(&mut self, now: Time, sent: Time, is_persistent: bool, lost_bytes: u64) {
-        // An explicit congestion mark from a router always counts.
+        // A router's mark is no random loss.
         let said = lost_bytes == 0 || is_persistent;
         if said {
             self.keep_reductions();
@@ -157,7 +157,7 @@ impl Congestion {
         if self.is_answered(sent) {
             return self.keep_to_survivors(lost_bytes);
         }
-        // An outage that has met only heartbeats says nothing about what the path carries, and they would never widen the window again.
+        // An outage that has met little traffic says nothing about what the path carries, and such traffic would never widen the window again.
         if is_persistent && self.in_flight.max(lost_bytes) < self.window().min(RESTART_BYTES) / 2 {
             return self.cubic.restart_from(RESTART_BYTES);
         }

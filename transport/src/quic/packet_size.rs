@@ -119,6 +119,7 @@ impl PacketSize {
     pub fn start_over(&mut self, now: Time) {
         self.rest(now, 0);
         (self.mtu, self.has_outgrown) = (MTU_MIN, false);
+        self.doubtful_searches = 0;
     }
 
     /// The size of a probe that is to be sent now.
@@ -198,6 +199,7 @@ impl PacketSize {
             };
             if self.suspect <= self.mtu {
                 (self.mtu, self.wary_until) = (MTU_MIN, now.plus(2 * NARROWED_PAUSE_NS));
+                self.doubtful_searches = 0;
             }
             self.has_outgrown = false;
             self.rest(now, pause_ns);
@@ -312,25 +314,28 @@ mod tests {
     }
 
     #[test]
-    fn searches_that_fail_amid_losses_are_repeated_less_and_less_often_until_one_succeeds() {
+    fn searches_that_fail_amid_losses_are_repeated_less_and_less_often_until_the_path_changes() {
         let (mut size, mut now) = (
             PacketSize::new(Discovery::confirm(1_472), u16::MAX),
             Time(0),
         );
-        for _episode in 0..2 {
+        for has_moved in [true, false, true] {
             for pause_s in [10, 20, 40, 80, 160, 320, 600, 600] {
                 let first = size.next_probe(now).expect("a search is due");
                 size.lost(now, u16::MAX);
                 size.probed(now, first, false);
-                search(&mut size, now, MTU_MIN);
+                search(&mut size, now, TUNNEL_MTU);
                 now = now.plus(pause_s * 1_000_000_000);
                 assert_eq!(
                     (size.next_probe(Time(now.0 - 1)), size.found_mtu()),
                     (None, None)
                 );
             }
-            search(&mut size, now, 1_472);
-            size.start_over(now);
+            match has_moved {
+                true => size.start_over(now),
+                false => (0..LOSSES_MAX).for_each(|_| size.lost(now, TUNNEL_MTU)),
+            }
+            now = now.plus(FIRST_PAUSE_NS);
         }
     }
 }

@@ -60,7 +60,7 @@ impl RoundTrip {
         self.min = self.min.min(latest);
         self.period_min = self.period_min.min(latest.saturating_sub(delay));
         self.period_measurements = self.period_measurements.saturating_add(1);
-        // The standard subtracts all or nothing. But where every acknowledgement is delayed, a `min` that is too long is never corrected.
+        // The standard subtracts all or nothing. If `min` is too long and every acknowledgement is delayed, that is always nothing.
         let adjusted = latest.saturating_sub(delay).max(self.min);
         self.variation = (3 * self.variation + self.smoothed.abs_diff(adjusted)) / 4;
         self.smoothed = (7 * self.smoothed + adjusted) / 8;
