@@ -56,7 +56,7 @@ pub struct Election {
     gone: ReplicaSet,
     /// Candidacies since a leader was last heard, or this replica had a value chosen.
     attempts: u32,
-    /// Since a leader was last heard, it has let the peers go first that have more values.
+    /// Whether it has already waited for peers with more values since it last heard a leader.
     has_given_way: bool,
     /// The role in the last heartbeat, so that a change is reported immediately.
     last_role: Option<HeartbeatRole>,

@@ -1,7 +1,8 @@
 //! Pings for a leader whose answers are late.
 //!
 //! A process learns that its leader has ended from its spare replica, or when the leader's port refuses a packet. But the spare may have ended too,
-//! and clients that only wait send no packets. One report serves all connections of a process, so only those that have sent last ask for it.
+//! and clients that only wait send no packets. One report serves all connections of a process, so only the one that sent last pings.
+//! If that was a query to a follower, none does, since this follower will name the next leader.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

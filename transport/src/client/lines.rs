@@ -415,8 +415,14 @@ impl Lines {
         if stage.advance(at, quic)? {
             *limit = Some((self.now + LOOK_EVERY, LOOK_EVERY));
         }
-        let connections = &mut self.connections;
-        let deadline = stage.read(quic, &mut self.scratch, |at| connections.note_output(at))?;
+        let (connections, mut sends) = (&mut self.connections, false);
+        let deadline = stage.read(quic, &mut self.scratch, |at| {
+            connections.note_output(at);
+            sends = true;
+        })?;
+        if sends && deadline.is_some() {
+            self.leader_watch.note_sent(stage.clients(), self.now);
+        }
         self.schedule(stage.clients(), deadline);
         Ok(())
     }

@@ -107,6 +107,7 @@ impl Election {
     }
 
     /// Even a few slots may take long to fetch. So a replica that lacks chosen values stands after those that have them, unless they are late.
+    /// After a timeout they often are, since candidacies are further apart then.
     pub(super) fn give_way(&mut self, now: Time, config: &Config, own: Candidacy) {
         let is_behind = self
             .present(now, config)

@@ -174,7 +174,7 @@ impl Core {
         }
         sends(*connection);
         state.needs_ping = true;
-        // The port of a large process closes late, and a leader that is only slow must not get many pings. So their distance doubles.
+        // The port of a large process closes late, and a leader that is only slow must not get many pings. So the interval doubles.
         Some(SILENCE_MIN + Duration::from_nanos(now.since(due)))
     }
 
