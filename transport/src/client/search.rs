@@ -31,6 +31,8 @@ pub struct Search {
     unfit: Option<ReplicaId>,
     /// Nothing has come back from the leader for a while, and these have not yet said who leads.
     unheard: ReplicaSet,
+    /// Those that have answered stay connected. They may not know the next leader yet, and the spare may be as silent as the last one.
+    is_lost: bool,
 }
 
 impl Search {
@@ -52,6 +54,7 @@ impl Search {
             former: None,
             unfit: None,
             unheard: ReplicaSet::EMPTY,
+            is_lost: false,
         }
     }
 
@@ -130,7 +133,7 @@ impl Search {
             return false;
         }
         if before.map(|(newest, _)| newest) != Some(ballot) {
-            (self.unheard, self.unfit) = (ReplicaSet::EMPTY, None);
+            (self.unheard, self.unfit, self.is_lost) = (ReplicaSet::EMPTY, None, false);
         }
         self.leader = Some((ballot, leader));
         let replaced = before
@@ -151,6 +154,7 @@ impl Search {
 
     /// Nothing has come back for a while, so all others are asked once who leads now. Returns whether this is news.
     pub fn lose(&mut self) -> bool {
+        self.is_lost = self.searches;
         // One that knows of no leader may be connected and never say anything.
         let is_away = |each: &ReplicaId| !self.up.contains(*each);
         if !self.searches || self.unheard.iter().any(|each| is_away(&each)) {
@@ -163,7 +167,13 @@ impl Search {
 
     /// Something has come back. Returns whether nobody needs to be asked any more because of that.
     pub fn find(&mut self) -> bool {
-        !std::mem::replace(&mut self.unheard, ReplicaSet::EMPTY).is_empty()
+        let unheard = std::mem::replace(&mut self.unheard, ReplicaSet::EMPTY);
+        self.release() || !unheard.is_empty()
+    }
+
+    /// Those that have answered need not stay connected. Returns whether they had to until now.
+    pub fn release(&mut self) -> bool {
+        std::mem::take(&mut self.is_lost)
     }
 
     /// Whether there should be a spare connection, as soon as there is time for it.
@@ -225,7 +235,7 @@ impl Search {
         let wanted = self.asked.iter().chain(self.unheard.iter());
         let leader = self.leader.map(|(_, leader)| leader);
         let mut sought: ReplicaSet = wanted.chain(leader).chain(self.spare).collect();
-        if !self.is_led() || !self.unheard.is_empty() {
+        if !self.is_led() || self.is_lost || !self.unheard.is_empty() {
             // Whoever is up may be the first to know the next leader.
             sought = sought.iter().chain(self.up.iter()).collect();
         }
@@ -399,6 +409,8 @@ mod tests {
         assert_eq!(search.sought(), ReplicaSet::first(5));
         search.failed(ReplicaId(4));
         search.heard(ReplicaId(5));
+        assert_eq!(search.sought(), set(&[1, 2, 3]));
+        assert!(search.release());
         assert_eq!(search.sought(), set(&[1, 2]));
         // The next one ends when something comes back, or with the news of another leader.
         assert!(search.lose() && search.find() && !search.find());

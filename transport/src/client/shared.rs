@@ -59,6 +59,8 @@ pub struct Core {
     news: News,
     /// Until then, the silence of the leader has been dealt with.
     doubts_from: Time,
+    /// When the connections of an inquiry are released, unless a session of this process asks for another one.
+    inquiry_until: Option<Time>,
     /// Whether these connections are listed among those that wait for a spare one.
     awaits_spare: bool,
     homing: Homing,
@@ -98,6 +100,7 @@ impl Shared {
                 learned: watch::Sender::default(),
                 news: News::default(),
                 doubts_from: Time::default(),
+                inquiry_until: None,
                 awaits_spare: false,
                 homing: Homing::NEW,
                 members: Vec::new(),
@@ -189,8 +192,9 @@ impl Shared {
                 sends(*connection);
             }
         }
-        let deadline = core.timers.first().map(|(at, _)| *at);
-        let deadline = deadline.into_iter().chain(core.homing.deadline()).min();
+        let timer = core.timers.first().map(|(at, _)| *at);
+        let deadlines = [timer, core.homing.deadline(), core.inquiry_until];
+        let deadline = deadlines.into_iter().flatten().min();
         let news = core.take_news();
         drop(core);
         self.share_news(news);
@@ -328,6 +332,7 @@ impl Core {
                 return self.tell(now, from, at, message);
             }
             ServerMessage::Answers(Answers { token, applied, .. }) => {
+                self.end_inquiry();
                 let at = self.by_token.get(token).copied();
                 if at.is_some_and(|at| self.member(at).session.reads().is_for_any_replica()) {
                     self.note_answer(now, *applied);
@@ -394,7 +399,10 @@ impl Core {
     }
 
     /// Lets the sessions handle their timeouts.
-    fn expire(&mut self, now: Time) {
+    pub fn expire(&mut self, now: Time) {
+        if self.inquiry_until.is_some_and(|until| until <= now) {
+            self.end_inquiry();
+        }
         self.expire_homing(now);
         while let Some((wake_at, at)) = self.timers.first().copied()
             && wake_at <= now

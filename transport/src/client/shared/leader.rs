@@ -13,6 +13,8 @@ use crate::client::leader_watch::SILENCE_MIN;
 
 /// Each of many sessions reports its silence again and again, but one inquiry serves them all.
 const DOUBTS_APART_NS: u64 = 250_000_000;
+/// Sessions that still wait report their silence again within this time.
+const INQUIRY_NS: u64 = 1_000_000_000;
 
 impl Shared {
     /// The connection to a replica was closed because nobody needs it.
@@ -87,6 +89,7 @@ impl Shared {
     /// Nothing comes back from the leader, so the others are asked.
     pub fn lose_leader(self: &Arc<Shared>) {
         self.change(|core| {
+            core.inquiry_until = Some(self.now().plus(INQUIRY_NS));
             if core.search.lose() {
                 core.seek();
             }
@@ -157,6 +160,12 @@ impl Core {
         if let Some(leader) = leader {
             self.replica(leader).needs_ping = true;
             self.unsent.insert(leader);
+        }
+    }
+
+    pub(super) fn end_inquiry(&mut self) {
+        if self.inquiry_until.take().is_some() && self.search.release() {
+            self.seek();
         }
     }
 

@@ -92,6 +92,25 @@ fn another_replica_is_called_as_soon_as_the_leaders_port_refuses_a_packet() {
     assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
 }
 
+/// The answers may come to other connections of the process, or never.
+#[test]
+fn replicas_that_know_no_other_leader_yet_stay_connected_for_a_while() {
+    let clients = connected_to_two();
+    clients.hear(Ballot::ZERO, REPLICA);
+    clients.lose_leader();
+    for other in 3..=5 {
+        clients.connected(ReplicaId(other), other.into(), empty_queue());
+        let (ballot, leader) = (Ballot::ZERO, Some(REPLICA));
+        let mut said = vec![ServerMessage::Leader { ballot, leader }];
+        clients.received(ReplicaId(other), &mut said, |_| {});
+    }
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(5));
+    assert!(clients.drive(|_| {}).is_some());
+    clients.lock().expire(clients.now().plus(1_000_000_000));
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
+    assert!(clients.drive(|_| {}).is_none());
+}
+
 /// Nothing else would make its port refuse a packet.
 #[test]
 fn a_leader_is_pinged_less_and_less_often_while_it_owes_an_answer() {
