@@ -21,7 +21,10 @@ def waiting_client(runs):
     file = runs.arguments.out / "waiting-client.toml"
     file.write_text("all = { delay_ms = 15 }\n")
     load = ["--replicas", 5, "--network", file, "--clients", 1, "--outstanding", 1]
-    return ten_times(runs, "the leader and a follower", load, [("kill follower", 0, 700), ("kill leader", 0, 700)], 400)
+    killed = [("kill follower", 0, 700), ("kill leader", 0, 700)]
+    # With that delay, the election is not over when the client first asks the others.
+    silent = [("stop follower", 0, 1200), ("stop leader", 0, 1200), ("delay 40ms", 0, 1200)]
+    return ten_times(runs, "killed", load, killed, 400) | ten_times(runs, "silent", load, silent, 980)
 
 
 def ten_times(runs, name, load, steps, long_ms):

@@ -338,7 +338,7 @@ ROWS = [
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),
     ("gaps", "loopback, larger clusters and two ends at once", 6, gaps),
-    ("waiting-client", "two of five replicas die while a client waits", 2, waiting_client),
+    ("waiting-client", "two of five replicas die while a client waits", 4, waiting_client),
     ("absent", "loopback, a follower stays down", 4, absent_follower),
     ("second-kill", "loopback, two kills at the peak, a state of 100 MB", 8, second_kill),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
