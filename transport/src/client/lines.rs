@@ -246,7 +246,12 @@ impl Lines {
             self.connections.note_output(at);
             sends = true;
         });
-        if sends && deadline.is_some() {
+        self.watch(clients, sends, deadline);
+    }
+
+    /// Looks at these clients again at their deadline, and sooner if they have sent something and wait for an answer.
+    fn watch(&mut self, clients: &Arc<Shared>, has_sent: bool, deadline: Option<Instant>) {
+        if has_sent && deadline.is_some() {
             self.leader_watch.note_sent(clients, self.now);
         }
         self.schedule(clients, deadline);
@@ -420,10 +425,7 @@ impl Lines {
             connections.note_output(at);
             sends = true;
         })?;
-        if sends && deadline.is_some() {
-            self.leader_watch.note_sent(stage.clients(), self.now);
-        }
-        self.schedule(stage.clients(), deadline);
+        self.watch(stage.clients(), sends, deadline);
         Ok(())
     }
 
