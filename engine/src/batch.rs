@@ -21,6 +21,8 @@ pub struct Batcher {
     batch_bytes_max: usize,
     /// A batch of this length is closed, though it could hold more.
     aim_bytes: usize,
+    /// So is one that has reached this length, if it consists of long requests.
+    part_bytes: usize,
     /// Full batches, oldest first.
     closed: VecDeque<Bytes>,
     open: BytesMut,
@@ -40,6 +42,7 @@ impl Batcher {
         Batcher {
             batch_bytes_max,
             aim_bytes: batch_bytes_max,
+            part_bytes: batch_bytes_max,
             closed: VecDeque::new(),
             open: BytesMut::new(),
             turns: Turns::default(),
@@ -75,6 +78,12 @@ impl Batcher {
         self.aim_bytes = bytes.min(self.batch_bytes_max);
     }
 
+    /// Begins another batch from now on when one has at least this length. This does not apply beside sessions
+    /// with short requests: those cost so much each that shorter batches gain nothing, and heavy sessions are divided for them anyway.
+    pub fn divide_at(&mut self, bytes: usize) {
+        self.part_bytes = bytes;
+    }
+
     /// Takes an entry in, for the open batch or for a later turn of its session, and returns whether it has to wait for that.
     /// Entries are never split across slots, but a long request may become several.
     pub fn push(&mut self, entry: &Entry) -> bool {
@@ -88,7 +97,9 @@ impl Batcher {
         self.bytes += length;
         // Those who wait for their turns get up to half of every batch.
         let reserved = self.turns.waiting_bytes().min(self.aim_bytes / 2);
-        if !self.open.is_empty() && self.open.len() + length > self.aim_bytes - reserved {
+        let lacks_room = self.open.len() + length > self.aim_bytes - reserved;
+        let has_part = self.open.len() >= self.part_bytes && !self.turns.expects_modest();
+        if !self.open.is_empty() && (lacks_room || has_part) {
             self.close();
         }
         self.append(entry);

@@ -19,8 +19,8 @@ use jump::Jump;
 
 /// Slots that may be in flight however short the path is: one is written to disk while the next one travels.
 const IN_FLIGHT_MIN: u64 = 2;
-/// From this length on, the bytes of a value cost more than its slot does.
-pub const LONG_VALUE_BYTES: usize = 128 << 10;
+/// From this length on, a value gains more by leaving than by growing. See docs/decisions/83-dividing-bursts.md.
+pub const LONG_VALUE_BYTES: usize = 64 << 10;
 /// The path gets so much more than it needs, or as much again if that is more. That shows whether it could take more, and is
 /// how long a value waits on a path that is full.
 const SPARE_NS: u64 = 50_000_000;

@@ -8,6 +8,9 @@
 //! processors can make. So its short batches are also kept apart. See docs/decisions/74-spacing.md.
 //!
 //! A few long requests look like a heavy load too. So waits have to pay: if fewer requests join them than waits run out, they become rare.
+//!
+//! A heavy burst must not travel as one value, or clients, links and disks would take turns instead of working at the same time. So it is
+//! divided. See docs/decisions/83-dividing-bursts.md.
 
 mod byte_time;
 
@@ -19,8 +22,10 @@ use byte_time::ByteTime;
 
 /// A batch waits only if at least so many of the expected bytes are missing. So a light load never waits.
 const MISSING_BYTES_MIN: usize = 8 << 10;
-/// A burst is divided into at most so many batches because its bytes take long. An uneven disk looks the same, however short they get.
-const PARTS_MAX: usize = 3;
+/// A heavy burst is divided into so many batches, as far as they remain long. More would overlap no better.
+const LONG_PARTS: usize = 4;
+/// Any other burst is divided into at most so many because its bytes take long. An uneven disk looks the same, however short they get.
+const SHORT_PARTS_MAX: usize = 3;
 /// A batch waits for at most this part of the time that a slot usually takes.
 const WAIT_PART: u64 = 4;
 /// The batches of a stream are as far apart as so many slots take, but no farther than so many of the longest waits.
@@ -113,8 +118,13 @@ impl Gathering {
         self.deadline.is_none()
     }
 
+    /// The length at which a batch has its part of the burst. It is never short, because only a few short values may be in flight.
+    pub fn part_bytes(&self) -> usize {
+        LONG_VALUE_BYTES.max(self.expected_bytes / LONG_PARTS)
+    }
+
     fn is_long(&self, bytes: usize) -> bool {
-        let is_part = PARTS_MAX * bytes >= self.expected_bytes;
+        let is_part = SHORT_PARTS_MAX * bytes >= self.expected_bytes;
         bytes >= LONG_VALUE_BYTES || is_part && self.byte_time.is_long(bytes)
     }
 

@@ -289,3 +289,30 @@ fn a_session_remains_greedy_for_as_long_as_it_waits() {
     assert_eq!(turns.defer(&request(1, 2_001, 1)), None);
     assert!(!turns.expects_modest());
 }
+
+/// Batches are divided only while no modest session is expected, so the two ways of cutting them alternate.
+#[test]
+fn sessions_keep_their_order_while_batches_are_divided_and_modest_sessions_come_and_go() {
+    for seed in 0..10 {
+        let mut random = SplitMix64::new(seed);
+        let (mut batcher, mut next) = (Batcher::new(BATCH_BYTES_MAX), HashMap::new());
+        let mut sent = HashMap::new();
+        for turn in 0..200 {
+            batcher.divide_at(1 + random.below(100_000) as usize);
+            for _ in 0..random.below(5) {
+                let (session, count) = match random.below(40) {
+                    0 => (MODEST + turn, 1),
+                    _ => (1 + random.below(4), 200 + random.below(200) as u32),
+                };
+                let first = sent.entry(session).or_insert(1);
+                batcher.push(&request(session, *first, count));
+                *first += u64::from(count);
+            }
+            for _ in 0..random.below(5) {
+                take(&mut batcher, &mut next);
+            }
+        }
+        while take(&mut batcher, &mut next).is_some() {}
+        assert_eq!(next, sent, "seed {seed}");
+    }
+}

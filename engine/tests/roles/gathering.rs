@@ -2,14 +2,17 @@
 
 use synod_engine::ids::{Ballot, SessionId};
 use synod_engine::metrics;
+use synod_engine::paxos::persist::value_bytes;
 use synod_engine::replica::Input;
-use synod_engine::wire::client::Request;
+use synod_engine::wire::client::{REQUEST_HEADER_BYTES, Request};
 
 use super::one::{MS, One, accepted, config, request};
 
 const US: u64 = 1_000;
 /// What each of four clients sends at a time.
 const BYTES: usize = 20_000;
+/// The same in the default run, where each client has 256 commands of 128 bytes.
+const HEAVY_BYTES: usize = 256 * 132;
 
 /// A leader, and clients that send their requests 10 µs apart.
 struct Load {
@@ -49,17 +52,23 @@ impl Load {
 
     fn send(&mut self, client: u64, bytes: usize) -> u64 {
         let before = self.one.count(metrics::PROPOSALS);
-        let mut commands = (bytes as u32 - 4).to_le_bytes().to_vec();
-        commands.resize(bytes, 0);
-        let request = Request {
-            session: SessionId(client),
-            count: 1,
-            commands: commands.into(),
-            ..request(bytes)
-        };
         self.one.now += 10 * US;
-        self.one.step(Input::Entry(request.into()));
+        self.one.step(entry(client, bytes));
         self.one.count(metrics::PROPOSALS) - before
+    }
+
+    /// So many clients send a request each, and all of them arrive in one turn. Returns the number of requests in each value that
+    /// leaves in that turn. Then all are chosen.
+    fn burst(&mut self, clients: u64, bytes: usize) -> Vec<usize> {
+        self.one.records.clear();
+        for client in 1..=clients {
+            self.one.input(entry(client, bytes));
+        }
+        self.one.tick();
+        let requests_in = |record| value_bytes(record) / (REQUEST_HEADER_BYTES + bytes);
+        let requests = self.one.records.iter().map(requests_in).collect();
+        self.finish();
+        requests
     }
 
     fn finish(&mut self) {
@@ -93,6 +102,18 @@ impl Load {
     fn wait_ns(&self) -> u64 {
         self.one.replica.deadline().0 - self.one.now
     }
+}
+
+fn entry(client: u64, bytes: usize) -> Input {
+    let mut commands = (bytes as u32 - 4).to_le_bytes().to_vec();
+    commands.resize(bytes, 0);
+    let request = Request {
+        session: SessionId(client),
+        count: 1,
+        commands: commands.into(),
+        ..request(bytes)
+    };
+    Input::Entry(request.into())
 }
 
 #[test]
@@ -145,8 +166,26 @@ fn a_burst_is_divided_while_short_values_are_known_to_be_much_faster() {
 
 #[test]
 fn a_long_batch_does_not_wait() {
-    let mut load = Load::steady(70_000, 400 * US);
-    assert_eq!(load.round(&[70_000; 4]), [0, 1, 0, 1]);
+    let mut load = Load::steady(HEAVY_BYTES, 400 * US);
+    assert_eq!(load.round(&[HEAVY_BYTES; 4]), [0, 1, 0, 1]);
+}
+
+#[test]
+fn a_heavy_burst_leaves_at_once_in_long_parts_and_in_four_at_most() {
+    let cases: [(u64, &[usize]); 4] = [(2, &[2]), (4, &[2, 2]), (8, &[2; 4]), (16, &[4; 4])];
+    for (clients, parts) in cases {
+        let mut load = Load::steady(10, 400 * US);
+        for _ in 0..100 {
+            load.burst(clients, HEAVY_BYTES);
+        }
+        assert_eq!(load.burst(clients, HEAVY_BYTES), parts);
+    }
+}
+
+#[test]
+fn a_burst_of_many_short_requests_is_not_divided() {
+    let mut load = Load::steady(BYTES, 400 * US);
+    assert_eq!(load.burst(1_000, 128), [1_000]);
 }
 
 /// On a slow path, batches are short so that each arrives soon.
