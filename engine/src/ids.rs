@@ -1,6 +1,7 @@
 //! One newtype per quantity, so that a slot can never be passed where a round is expected.
 
 use std::fmt;
+use std::num::NonZero;
 
 /// The maximum size of a cluster: a [`ReplicaSet`] is 16 bits wide, and there is no replica 0.
 pub const REPLICAS_MAX: u8 = 15;
@@ -201,7 +202,8 @@ impl ReplicaSet {
 
     /// The set of replicas 1 to `count`.
     pub fn first(count: u8) -> ReplicaSet {
-        (1..=count).map(ReplicaId).collect()
+        assert!(count <= REPLICAS_MAX, "replica {count} is out of range");
+        ReplicaSet(((1 << count) - 1) << 1)
     }
 
     /// Adds a replica.
@@ -254,9 +256,13 @@ impl ReplicaSet {
 
     /// The replicas in ascending order.
     pub fn iter(self) -> impl Iterator<Item = ReplicaId> {
-        (1..=REPLICAS_MAX)
-            .map(ReplicaId)
-            .filter(move |r| self.contains(*r))
+        // A set from the wire may have the bit that is no replica's.
+        let mut rest = self.0 & !1;
+        std::iter::from_fn(move || {
+            let lowest = NonZero::new(rest)?.trailing_zeros();
+            rest &= rest - 1;
+            Some(ReplicaId(lowest as u8))
+        })
     }
 }
 
@@ -355,5 +361,23 @@ mod tests {
         assert_eq!(set.iter().collect::<Vec<_>>(), [ReplicaId(1), ReplicaId(3)]);
         assert!(!set.contains(ReplicaId(2)));
         assert_eq!(format!("{set}"), "{r1,r3}");
+    }
+
+    #[test]
+    fn any_mask_yields_its_replicas_in_order() {
+        for set in (0..=u16::MAX).map(ReplicaSet) {
+            let all = (1..=REPLICAS_MAX).map(ReplicaId);
+            assert!(
+                set.iter().eq(all.filter(|id| set.contains(*id))),
+                "{}",
+                set.0
+            );
+        }
+        for count in 0..=REPLICAS_MAX {
+            assert_eq!(
+                ReplicaSet::first(count),
+                (1..=count).map(ReplicaId).collect()
+            );
+        }
     }
 }

@@ -9,6 +9,8 @@ use crate::paxos::round_trips::RoundTrips;
 #[derive(Clone, Debug, Default)]
 pub struct NonVoters {
     heard: [Option<NonVoter>; REPLICAS_MAX as usize + 1],
+    /// Only these can have an entry. Each turn looks for those that are heard, and nearly always there are none.
+    ever_heard: ReplicaSet,
 }
 
 /// What such a replica last said of itself.
@@ -35,6 +37,7 @@ impl NonVoters {
             | HeartbeatRole::Elected
             | HeartbeatRole::Leaderless => Some(Incarnation::FOUNDING),
         };
+        self.ever_heard.insert(from);
         self.heard[usize::from(from.0)] = Some(NonVoter {
             at: now,
             incarnation,
@@ -66,7 +69,7 @@ impl NonVoters {
 
     /// Those that are still heard.
     pub fn heard(&self, now: Time, config: &Config) -> ReplicaSet {
-        ReplicaSet::first(REPLICAS_MAX)
+        self.ever_heard
             .iter()
             .filter(|replica| self.get(now, config, *replica).is_some())
             .collect()
