@@ -20,7 +20,7 @@ use std::collections::{HashMap, VecDeque};
 use crate::admission::{Admission, RequestVerdict};
 use crate::divergence::Comparison;
 use crate::entry::Entry;
-use crate::ids::{ClientId, CommandNumber, ReplicaId, SessionId, Time};
+use crate::ids::{ClientId, CommandNumber, ReplicaId, SessionId, Time, earliest};
 use crate::message::StateHash;
 use crate::metrics::Metric;
 use crate::output::{Output, ReadForPeer};
@@ -237,9 +237,9 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         let postponed = self
             .turned_at
             .and_then(|at| self.queries.postponed_until(at));
-        let others = [self.snapshots.wake_at(), self.status.deadline(), postponed];
+        let others = earliest(&[self.snapshots.wake_at(), self.status.deadline(), postponed]);
         let replica = self.replica.deadline();
-        others.into_iter().flatten().fold(replica, Time::min)
+        others.map_or(replica, |other| other.min(replica))
     }
 
     /// Whether another turn is due as soon as the disk has completed something. Otherwise the next one takes that in,

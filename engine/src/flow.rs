@@ -13,7 +13,7 @@ mod jump;
 use std::ops::RangeInclusive;
 
 use crate::config::Config;
-use crate::ids::Time;
+use crate::ids::{Time, earliest};
 use headroom::Headroom;
 use jump::Jump;
 
@@ -264,8 +264,7 @@ impl ShortestLatency {
     }
 
     fn shortest_ns(&self) -> u64 {
-        let known = [self.current_ns, self.previous_ns];
-        known.into_iter().flatten().min().unwrap_or(0)
+        earliest(&[self.current_ns, self.previous_ns]).unwrap_or(0)
     }
 }
 

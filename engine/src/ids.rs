@@ -189,6 +189,15 @@ impl Time {
     }
 }
 
+/// The earliest of some times, if there is any. Each turn asks for many of these, and `flatten().min()` takes several times as long.
+#[inline]
+pub fn earliest<T: Ord + Copy>(times: &[Option<T>]) -> Option<T> {
+    times.iter().fold(None, |first, time| match (first, *time) {
+        (Some(first), Some(time)) => Some(first.min(time)),
+        (first, time) => first.or(time),
+    })
+}
+
 impl ReplicaSet {
     /// The empty set.
     pub const EMPTY: ReplicaSet = ReplicaSet(0);
@@ -379,5 +388,14 @@ mod tests {
                 (1..=count).map(ReplicaId).collect()
             );
         }
+    }
+
+    #[test]
+    fn the_earliest_time_is_that_of_those_that_exist() {
+        assert_eq!(earliest::<Time>(&[None, None]), None);
+        assert_eq!(
+            earliest(&[None, Some(3), None, Some(2), Some(4), None]),
+            Some(2)
+        );
     }
 }

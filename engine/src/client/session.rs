@@ -11,7 +11,7 @@ mod silence;
 
 use bytes::Bytes;
 
-use crate::ids::{CommandNumber, ReplicaId, SessionId, Time};
+use crate::ids::{CommandNumber, ReplicaId, SessionId, Time, earliest};
 use crate::queue::Queue;
 use crate::sessions::SESSION_OUTSTANDING_MAX;
 use crate::wire::Frame;
@@ -308,8 +308,7 @@ impl Session {
         let expiry = self.runs.expires_at(self.config.deadline_ns);
         let queries = self.queries.deadline(self.config.deadline_ns);
         let reader = self.reader_retry_at();
-        let all = [self.retry_at(), self.paused_until, expiry, queries, reader];
-        all.into_iter().flatten().min()
+        earliest(&[self.retry_at(), self.paused_until, expiry, queries, reader])
     }
 
     /// The recipient of the next frame, if there is one to send now.

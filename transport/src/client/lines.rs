@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quinn_proto::{ConnectionHandle, Transmit};
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{ReplicaId, earliest};
 
 use super::closed_ports::ClosedPorts;
 use super::keep_alive::{LOOK_EVERY, on_tick};
@@ -336,9 +336,9 @@ impl Lines {
             self.next_alarm(),
             self.leader_watch.deadline(),
         ];
-        let timeout = self.timeouts_from.or(timeouts.into_iter().flatten().min());
+        let timeout = self.timeouts_from.or(earliest(&timeouts));
         let unread = self.has_unread().then_some(self.now);
-        timeout.into_iter().chain(unread).min()
+        earliest(&[timeout, unread])
     }
 
     /// Whether there are no connections left, not even those that are ending.

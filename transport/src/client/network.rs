@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_engine::ids::earliest;
+
 use super::ClientConfig;
 use super::lines::Lines;
 use super::orders::{Orders, Waiting};
@@ -189,7 +191,6 @@ impl Turning {
             .then(|| Instant::now() + BLOCKED_WAIT);
         let spare = self.orders.siblings.lacks_spares();
         let spare = spare.then_some(self.spare_at);
-        let all = [self.lines.deadline(), retry, spare];
-        all.into_iter().flatten().min()
+        earliest(&[self.lines.deadline(), retry, spare])
     }
 }

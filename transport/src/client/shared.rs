@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use synod_engine::client::Session;
-use synod_engine::ids::{IdMap, REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time};
+use synod_engine::ids::{IdMap, REPLICAS_MAX, ReplicaId, ReplicaSet, SessionId, Time, earliest};
 use synod_engine::wire::client::{
     Answers, ClientMessage, ReplicaStatus, ServerMessage, Unanswered,
 };
@@ -193,8 +193,7 @@ impl Shared {
             }
         }
         let timer = core.timers.first().map(|(at, _)| *at);
-        let deadlines = [timer, core.homing.deadline(), core.inquiry_until];
-        let deadline = deadlines.into_iter().flatten().min();
+        let deadline = earliest(&[timer, core.homing.deadline(), core.inquiry_until]);
         let news = core.take_news();
         drop(core);
         self.share_news(news);

@@ -9,7 +9,7 @@ use quinn_proto::{
     ConnectionHandle, DatagramEvent, EcnCodepoint, EndpointConfig, EndpointEvent, Incoming,
     Transmit,
 };
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{ReplicaId, earliest};
 use synod_engine::prefetch::{Prefetch, Region};
 
 use super::client::ClientStream;
@@ -56,8 +56,7 @@ impl<S> Connection<S> {
     /// When something has to be done with it, even if nothing arrives.
     fn deadline(&mut self) -> Option<Instant> {
         let limit = self.limit.map(|(until, _)| until);
-        let deadlines = [self.quic.deadline(), limit];
-        deadlines.into_iter().flatten().min()
+        earliest(&[self.quic.deadline(), limit])
     }
 }
 

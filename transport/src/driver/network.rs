@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_engine::ids::{ClientId, ReplicaId, ReplicaSet};
+use synod_engine::ids::{ClientId, ReplicaId, ReplicaSet, earliest};
 use synod_engine::metrics::Report;
 use synod_engine::seams::{Arrival, Network, RoundTrip};
 use synod_engine::wire::{Frame, Lane};
@@ -190,8 +190,7 @@ impl DirectNetwork {
         }
         let is_blocked = self.socket.is_blocked();
         let retry = is_blocked.then(|| self.turned_at + BLOCKED_WAIT);
-        let deadlines = [self.endpoint.deadline(), self.look_up_at, retry];
-        deadlines.into_iter().flatten().min()
+        earliest(&[self.endpoint.deadline(), self.look_up_at, retry])
     }
 
     /// Sends everything that is due, as far as there is room. Replies and heartbeats leave before a handshake begins.
@@ -268,7 +267,7 @@ impl DirectNetwork {
                     named.expect_at = now + EXPECT_AGAIN;
                 }
             }
-            self.look_up_at = [self.look_up_at, next].into_iter().flatten().min();
+            self.look_up_at = earliest(&[self.look_up_at, next]);
         }
     }
 }

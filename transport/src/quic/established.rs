@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quinn_proto::{ConnectionError, ConnectionId, Side, TransportError, TransportErrorCode};
-use synod_engine::ids::Time;
+use synod_engine::ids::{Time, earliest};
 
 use super::Settings;
 use super::acks::Acks;
@@ -160,13 +160,14 @@ impl Established {
         if let Some(closing) = &self.closing {
             return closing.until;
         }
-        let others = [
+        let others = earliest(&[
             self.acks.due(),
             self.loss_deadline(),
             self.recovery.paced_until(),
             self.ping_at,
-        ];
-        others.into_iter().flatten().fold(self.idle_at(), Time::min)
+        ]);
+        let idle_at = self.idle_at();
+        others.map_or(idle_at, |other| other.min(idle_at))
     }
 
     /// Until the handshake is confirmed, the other side may lack the keys to acknowledge anything (RFC 9002, section 6.2.1).
