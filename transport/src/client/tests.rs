@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    fn next(&self) -> Duration {
+    fn next(&mut self) -> Duration {
         let since = |at: Instant| at.saturating_duration_since(self.origin);
         let has_more = self.replica.has_input() || self.replica.has_output();
         let for_replica = |((at, _), (is_for_it, _)): (&(Duration, u64), &(bool, Vec<u8>))| {

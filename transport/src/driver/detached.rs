@@ -98,7 +98,7 @@ impl DetachedEndpoint {
     }
 
     /// When the next turn is due, even if nothing arrives. `now` is the time of the last one.
-    pub fn deadline(&self, now: Instant) -> Option<Instant> {
+    pub fn deadline(&mut self, now: Instant) -> Option<Instant> {
         match self.endpoint.has_input() || self.endpoint.has_output() {
             true => Some(now),
             false => self.endpoint.deadline(),

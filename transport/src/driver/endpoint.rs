@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quinn_proto::{ClientConfig, Incoming, ServerConfig, Transmit};
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{ReplicaId, earliest};
 use synod_engine::seams::Arrival;
 
 use super::burst::Burst;
@@ -293,14 +293,14 @@ impl Endpoint {
     }
 
     /// When the next turn is due, even if nothing arrives.
-    pub fn deadline(&self) -> Option<Instant> {
-        let deadlines = [
+    pub fn deadline(&mut self) -> Option<Instant> {
+        self.connections.update_first_deadlines();
+        earliest(&[
             self.connections.deadline(),
             self.links.deadline(self.now).filter(|_| !self.is_closing),
             self.next_entry(),
             self.roll_call.deadline(),
-        ];
-        deadlines.into_iter().flatten().min()
+        ])
     }
 
     /// The next datagrams to be sent, written to `buffer`. The connections take turns.
@@ -323,7 +323,6 @@ impl Endpoint {
                 return Some(transmit);
             }
         }
-        self.connections.update_first_deadlines();
         None
     }
 

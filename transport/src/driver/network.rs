@@ -184,7 +184,7 @@ impl DirectNetwork {
     }
 
     /// When to call [`DirectNetwork::receive`] at the latest.
-    fn deadline(&self) -> Option<Instant> {
+    fn deadline(&mut self) -> Option<Instant> {
         if self.is_busy() {
             return Some(self.turned_at);
         }

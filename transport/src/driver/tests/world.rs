@@ -187,8 +187,8 @@ impl World {
         let mut next_frames = self.now;
         let mut turns_at_once = 0;
         loop {
-            let deadlines = self.replicas.iter().filter_map(|replica| {
-                let endpoint = replica.endpoint.as_ref()?;
+            let deadlines = self.replicas.iter_mut().filter_map(|replica| {
+                let endpoint = replica.endpoint.as_mut()?;
                 let deadline = endpoint.deadline().map(|at| at - self.origin);
                 let busy = endpoint.has_input() || endpoint.has_output();
                 let busy = busy.then_some(self.now);
@@ -383,8 +383,8 @@ impl World {
     }
 
     /// How long a replica may sleep.
-    pub fn sleep(&self, at: usize) -> Duration {
-        let endpoint = self.replicas[at].endpoint.as_ref().expect("it runs");
+    pub fn sleep(&mut self, at: usize) -> Duration {
+        let endpoint = self.replicas[at].endpoint.as_mut().expect("it runs");
         endpoint.deadline().expect("a link") - (self.origin + self.now)
     }
 
