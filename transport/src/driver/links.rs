@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
+use synod_engine::ids::{REPLICAS_MAX, ReplicaId, ReplicaSet};
 
 use super::dialler::Dialler;
 use crate::counters::Counters;
@@ -30,15 +30,21 @@ pub struct Link {
 impl Link {
     /// When and where the next invitation is due.
     pub fn invitation(&self) -> Option<(Instant, SocketAddr)> {
+        if self.up.is_some() {
+            return None;
+        }
         let at = self.invitations.checked_rem(self.expected_from.len())?;
-        self.up
-            .is_none()
-            .then(|| (self.invite_at, self.expected_from[at]))
+        Some((self.invite_at, self.expected_from[at]))
     }
 }
 
-/// Indexed by replica id.
-pub struct Links(Vec<Option<Link>>);
+/// There is one for every replica that may become a peer.
+pub struct Links {
+    /// Indexed by replica id.
+    all: Vec<Option<Link>>,
+    /// Those that are listed, or were ever changed. The others have no address and no connection, so turns need not look at them.
+    used: ReplicaSet,
+}
 
 impl Links {
     pub fn new(
@@ -71,20 +77,27 @@ impl Links {
                 log: RateLimitedLog::default(),
             });
         }
-        Ok(Links(links))
+        Ok(Links {
+            all: links,
+            used: config.peers.iter().map(|(peer, _)| *peer).collect(),
+        })
     }
 
     pub fn get_mut(&mut self, peer: ReplicaId) -> Option<&mut Link> {
-        self.0.get_mut(usize::from(peer.0))?.as_mut()
+        let link = self.all.get_mut(usize::from(peer.0))?.as_mut()?;
+        self.used.insert(peer);
+        Some(link)
     }
 
+    /// All that may have an address or a connection.
     pub fn iter(&self) -> impl Iterator<Item = &Link> {
-        self.0.iter().flatten()
+        let used = self.used.iter();
+        used.filter_map(|peer| self.all[usize::from(peer.0)].as_ref())
     }
 
     /// The connection of a peer.
     pub fn connection(&self, peer: ReplicaId) -> Option<usize> {
-        self.0.get(usize::from(peer.0))?.as_ref()?.up
+        self.all.get(usize::from(peer.0))?.as_ref()?.up
     }
 
     /// When the next attempt to dial or to invite a peer is due.

@@ -36,6 +36,17 @@ fn hints_are_ignored_for_as_long_as_they_prove_false() {
 }
 
 #[test]
+fn a_hint_also_concerns_a_peer_that_is_not_listed() {
+    let mut world = World::new(2, 19);
+    world.start_with(0, |config| {
+        (config.founders, config.peers) = (1, Vec::new())
+    });
+    world.start_with(1, |config| config.founders = 1);
+    world.run(2 * SECOND, false);
+    assert!(is_believed(&mut world));
+}
+
+#[test]
 fn the_last_packets_of_a_peer_do_not_refute_a_hint() {
     let mut world = linked();
     world.send_frame(0, 1, Lane::Control, 100);
