@@ -27,6 +27,9 @@ use crate::holder::ClientIdentity;
 use crate::quic::{self, Routes, Settings};
 use crate::seeded::Seed;
 
+/// So many connections stay in the cache of a CPU by themselves.
+const CACHED_CONNECTIONS_MAX: usize = 16;
+
 pub struct Connection<S = Stage> {
     pub quic: quic::Connection,
     /// What it is used for.
@@ -244,7 +247,8 @@ impl<S: Prefetch> Connections<S> {
 
     /// Loads a connection into the cache. A packet touches most of it.
     fn load(&mut self, at: usize) {
-        if std::mem::replace(&mut self.loaded, at) != at
+        if self.all.len() > CACHED_CONNECTIONS_MAX
+            && std::mem::replace(&mut self.loaded, at) != at
             && let Some(connection) = self.get(at)
         {
             Region::of(connection).prefetch();
