@@ -59,8 +59,9 @@ impl Key {
 
     /// Decrypts contents that are followed by their tag, in place. Returns their length if they are genuine.
     pub fn open(&self, number: u64, header: &[u8], sealed: &mut [u8]) -> Result<usize, Error> {
-        let parts = sealed.split_last_chunk_mut::<TAG_BYTES>();
-        let (contents, tag) = parts.ok_or(Error::DecryptError)?;
+        let Some((contents, tag)) = sealed.split_last_chunk_mut::<TAG_BYTES>() else {
+            return Err(Error::DecryptError);
+        };
         let (key, nonce) = (&self.secret.0, &self.nonce(number));
         let opened = match self.variant {
             Variant::Aegis128L => {

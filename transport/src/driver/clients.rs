@@ -50,11 +50,13 @@ impl Clients {
         self.connections.values().copied().collect()
     }
 
-    /// Begins a turn, and returns the connections of the clients that have waited for it.
-    pub fn begin(&mut self) -> impl Iterator<Item = usize> {
+    /// Begins a turn, and passes the connections of the clients that have waited for it to `resume`.
+    pub fn begin(&mut self, resume: impl FnMut(usize)) {
         self.read_bytes = 0;
-        let waiting = std::mem::take(&mut self.waiting).into_iter();
-        waiting.filter_map(|client| self.connection(client))
+        if self.has_waiting() {
+            let waiting = std::mem::take(&mut self.waiting).into_iter();
+            (waiting.filter_map(|client| self.connection(client))).for_each(resume);
+        }
     }
 
     /// How much may be read from this client now, unless it waits for the next turn.

@@ -169,9 +169,7 @@ impl Endpoint {
     /// Begins a turn.
     pub fn begin(&mut self, now: Instant) {
         self.now = now;
-        for at in self.clients.begin() {
-            self.connections.note_event(at);
-        }
+        self.clients.begin(|at| self.connections.note_event(at));
     }
 
     /// Takes in datagrams.

@@ -96,7 +96,9 @@ impl Endpoint {
                 return;
             }
         }
-        self.answer_waiting();
+        if !self.waiting.is_empty() {
+            self.answer_waiting();
+        }
     }
 
     /// Begins the handshake of the next caller that waits and finds a place.
