@@ -11,6 +11,8 @@ pub type Work<J, O> = Box<dyn FnMut(&mut Vec<J>, &mut dyn FnMut(O)) + Send>;
 
 pub struct Worker<J, O> {
     kind: Kind<J, O>,
+    /// Jobs whose results have not been taken. Each turn looks for results, and nearly always there is no job.
+    open_jobs: usize,
 }
 
 enum Kind<J, O> {
@@ -37,6 +39,7 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
             let done = VecDeque::new();
             return Ok(Worker {
                 kind: Kind::Inline { work, done },
+                open_jobs: 0,
             });
         };
         let (jobs, queue) = sync_channel::<J>(jobs_max);
@@ -67,11 +70,13 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
                 done,
                 handle: Some(handle),
             },
+            open_jobs: 0,
         })
     }
 
     /// Never blocks. The queue is large enough for every correct caller.
     pub fn start(&mut self, job: J) {
+        self.open_jobs += 1;
         match &mut self.kind {
             Kind::Inline { work, done } => {
                 work(&mut vec![job], &mut |outcome| done.push_back(outcome));
@@ -87,7 +92,17 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
         }
     }
 
+    #[inline]
     pub fn take(&mut self) -> Option<O> {
+        if self.open_jobs == 0 {
+            return None;
+        }
+        let outcome = self.next_outcome()?;
+        self.open_jobs -= 1;
+        Some(outcome)
+    }
+
+    fn next_outcome(&mut self) -> Option<O> {
         match &mut self.kind {
             Kind::Inline { done, .. } => done.pop_front(),
             Kind::Thread { done, .. } => match done.try_recv() {
