@@ -269,8 +269,12 @@ impl Acceptor {
     /// The replies that may be sent now that everything up to `durable` is on disk. Acknowledgements are cumulative,
     /// so several become one. Fencing happens here, at release: if a higher ballot has been promised since, the reply
     /// is never sent.
-    pub fn release(&mut self, durable: Lsn, slots: &Slots) -> Vec<(ReplicaId, Message)> {
-        let mut released = Vec::new();
+    pub fn release(
+        &mut self,
+        durable: Lsn,
+        slots: &Slots,
+    ) -> impl Iterator<Item = (ReplicaId, Message)> + use<> {
+        let mut promises = Vec::new();
         let mut acknowledges = false;
         while self.held.front().is_some_and(|held| held.after <= durable) {
             let held = self.held.pop_front().expect("the front was just seen");
@@ -280,7 +284,7 @@ impl Acceptor {
             }
             match held.reply {
                 ReplyKind::Promise { to } => {
-                    released.push((to, Message::Promise(self.promise(slots))));
+                    promises.push((to, Message::Promise(self.promise(slots))));
                 }
                 ReplyKind::Accepted { through } => {
                     self.acknowledged = self.acknowledged.max(through);
@@ -288,10 +292,8 @@ impl Acceptor {
                 }
             }
         }
-        if acknowledges {
-            released.extend(self.acknowledgement(slots));
-        }
-        released
+        let acknowledgement = acknowledges.then(|| self.acknowledgement(slots));
+        promises.into_iter().chain(acknowledgement.flatten())
     }
 
     /// The promise, with everything accepted so far. It is built when it is sent, so that it cannot lack anything

@@ -73,7 +73,7 @@ impl Fixture {
     fn durable(&mut self, durable: u64) -> Vec<(ReplicaId, Message)> {
         let released = self.acceptor.release(Lsn(durable), &self.slots);
         self.acceptor.check();
-        released
+        released.collect()
     }
 }
 
