@@ -304,6 +304,9 @@ impl QueryQueue {
     /// This replica does not lead any more, so it cannot answer what waits for that.
     pub fn give_up(&mut self, mut send: impl FnMut(ClientId, Bytes)) {
         self.deferring.clear();
+        if self.deferred.is_empty() && self.unconfirmed.is_empty() {
+            return;
+        }
         let unconfirmed = self.unconfirmed.drain(..).map(|(_, run)| run);
         for run in self
             .deferred

@@ -56,7 +56,9 @@ impl ReadyQueries {
 
     /// Gives another turn to the clients that were passed over.
     pub fn resume(&mut self) {
-        self.turns.extend(self.postponed.drain(..));
+        if !self.postponed.is_empty() {
+            self.turns.extend(self.postponed.drain(..));
+        }
     }
 
     /// The oldest run of the client whose turn it is. `waits` counts the clients that begin to wait instead.
