@@ -8,20 +8,20 @@ use synod_engine::ids::Time;
 /// Shows the time since it was started.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    started: Duration,
+    started_ns: u64,
 }
 
 impl Clock {
     /// A clock that shows zero now.
     pub fn start() -> Clock {
         Clock {
-            started: since_boot(),
+            started_ns: since_boot_ns(),
         }
     }
 
     /// The time that it shows.
     pub fn now(&self) -> Time {
-        Time((since_boot() - self.started).as_nanos() as u64)
+        Time(since_boot_ns() - self.started_ns)
     }
 
     /// When it will show this time, for whoever sleeps until then. While the machine sleeps, that moment is put off.
@@ -30,9 +30,9 @@ impl Clock {
     }
 }
 
-fn since_boot() -> Duration {
+fn since_boot_ns() -> u64 {
     let now = clock_gettime(ClockId::Boottime);
-    Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
+    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
 #[cfg(test)]

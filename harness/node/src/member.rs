@@ -57,6 +57,7 @@ pub struct Member<N: Network, M: StateMachine> {
     driver: Driver<FileWal, N, M, FileSnapshots>,
     /// Of the WAL and of the snapshots: lines for the operator.
     notes: [OperatorLog; 2],
+    clock: Clock,
     watch: TurnWatch,
     leader_log: LeaderLog,
     catch_up: CatchUpWatch,
@@ -119,6 +120,7 @@ pub fn open<N: Links, S, M: StateMachine + Send + 'static>(
         .map_err(usage)?;
     driver.dispose_of_states_with(drop_in_background);
     for metric in [
+        metrics::LOG_LINES_LOST,
         metrics::SCRAPES,
         metrics::SCRAPES_REFUSED,
         metrics::SCRAPES_US,
@@ -130,7 +132,8 @@ pub fn open<N: Links, S, M: StateMachine + Send + 'static>(
         node: Member {
             driver,
             notes,
-            watch: TurnWatch::new(),
+            clock,
+            watch: TurnWatch::default(),
             leader_log: LeaderLog::new(),
             catch_up: CatchUpWatch::default(),
             told_over_limit: (0, Time(0)),
@@ -235,12 +238,12 @@ fn restore<M: StateMachine>(
 
 impl<N: Links, M: StateMachine> Node for Member<N, M> {
     fn turn(&mut self, now: Time, arrivals: &mut Vec<Arrival>) -> anyhow::Result<()> {
-        self.driver
-            .note_metric(metrics::LOG_LINES_LOST, log::lost());
-        self.watch.begin();
-        let watch = &mut self.watch;
-        self.driver
-            .watched_turn(now, arrivals, |stage| watch.ended(stage))?;
+        if let lost @ 1.. = log::lost() {
+            self.driver.note_metric(metrics::LOG_LINES_LOST, lost);
+        }
+        self.watch.begin(now);
+        let ended = |stage| self.watch.ended(stage, self.clock.now());
+        self.driver.watched_turn(now, arrivals, ended)?;
         let driver = &mut self.driver;
         for (stage, ns) in self.watch.parts() {
             driver.note_stage(stage, ns);

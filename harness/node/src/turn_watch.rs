@@ -1,8 +1,7 @@
 //! How long the turns of a replica take, and which part of the longest one took how long. One reading of the clock for
 //! each part of a turn, none per command.
 
-use std::time::Instant;
-
+use synod_engine::ids::Time;
 use synod_engine::metrics::Metric;
 use synod_engine::work::Stage;
 
@@ -20,33 +19,27 @@ const PARTS: [(Stage, &Metric); Stage::ALL.len()] = [
     (Stage::Flush, metrics::LONGEST_TURN_FLUSH_US),
 ];
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct TurnWatch {
-    began: Instant,
-    last: Instant,
+    began: Time,
+    /// When its latest part ended.
+    last: Time,
     /// Nanoseconds of each part of this turn.
     parts: [u64; PARTS.len()],
     longest_ns: u64,
 }
 
 impl TurnWatch {
-    pub fn new() -> TurnWatch {
-        let now = Instant::now();
-        TurnWatch {
-            began: now,
-            last: now,
-            parts: [0; PARTS.len()],
-            longest_ns: 0,
-        }
-    }
-
-    pub fn begin(&mut self) {
-        self.begin_at(Instant::now());
+    pub fn begin(&mut self, now: Time) {
+        self.began = now;
+        self.last = now;
+        self.parts = [0; PARTS.len()];
     }
 
     /// This part of the turn is over.
-    pub fn ended(&mut self, stage: Stage) {
-        self.ended_at(stage, Instant::now());
+    pub fn ended(&mut self, stage: Stage, now: Time) {
+        self.parts[stage as usize] += now.since(self.last);
+        self.last = now;
     }
 
     /// How long each part of this turn took, in nanoseconds.
@@ -54,24 +47,9 @@ impl TurnWatch {
         Stage::ALL.into_iter().zip(self.parts)
     }
 
-    /// The turn is over: if it was the longest so far, `note` is told of it and of its parts, in microseconds.
-    pub fn end(&mut self, note: impl FnMut(&'static Metric, u64)) {
-        self.end_at(Instant::now(), note);
-    }
-
-    fn begin_at(&mut self, now: Instant) {
-        self.began = now;
-        self.last = now;
-        self.parts = [0; PARTS.len()];
-    }
-
-    fn ended_at(&mut self, stage: Stage, now: Instant) {
-        self.parts[stage as usize] += nanos(self.last, now);
-        self.last = now;
-    }
-
-    fn end_at(&mut self, now: Instant, mut note: impl FnMut(&'static Metric, u64)) {
-        let whole = nanos(self.began, now);
+    /// The last part is over: if the turn was the longest so far, `note` is told of it and of its parts, in microseconds.
+    pub fn end(&mut self, mut note: impl FnMut(&'static Metric, u64)) {
+        let whole = self.last.since(self.began);
         if whole <= self.longest_ns {
             return;
         }
@@ -81,10 +59,6 @@ impl TurnWatch {
             note(metric, self.parts[stage as usize] / 1_000);
         }
     }
-}
-
-fn nanos(from: Instant, to: Instant) -> u64 {
-    u64::try_from(to.saturating_duration_since(from).as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// The part of the longest turn that took most of it, in a word, by the gauges of a replica.
@@ -98,27 +72,25 @@ pub fn longest_part(gauge: impl Fn(&Metric) -> Option<u64>) -> Option<(&'static 
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use synod_engine::metrics::Readings;
 
     use super::*;
 
     /// One turn with a long part, and what was noted of it.
     fn turn(watch: &mut TurnWatch, stage: Stage, millis: u64) -> Readings {
-        let start = Instant::now();
-        watch.begin_at(start);
-        let long = start + Duration::from_millis(millis);
+        let start = Time(7_000_000);
+        watch.begin(start);
+        let long = start.plus(millis * 1_000_000);
         for part in Stage::ALL {
             let reached = part as usize >= stage as usize;
-            watch.ended_at(part, if reached { long } else { start });
+            watch.ended(part, if reached { long } else { start });
         }
-        Readings::of(|report| watch.end_at(long, report))
+        Readings::of(|report| watch.end(report))
     }
 
     #[test]
     fn the_longest_turn_is_told_with_the_part_that_took_it() {
-        let mut watch = TurnWatch::new();
+        let mut watch = TurnWatch::default();
         for (stage, metric) in PARTS {
             let millis = 10 + stage as u64;
             let noted = turn(&mut watch, stage, millis);
