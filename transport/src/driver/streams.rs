@@ -18,6 +18,8 @@ pub struct OutStream {
     buffer: WriteBuffer,
     /// What QUIC has not accepted of the last chunk that was taken from the buffer.
     chunk: Bytes,
+    /// What it has accepted of that chunk. The rest keeps it in memory, so it still counts towards the total.
+    passed_bytes: usize,
     /// Bytes that QUIC has not accepted.
     bytes: usize,
     bytes_max: usize,
@@ -33,6 +35,7 @@ impl OutStream {
             id,
             buffer: WriteBuffer::default(),
             chunk: Bytes::new(),
+            passed_bytes: 0,
             bytes: 0,
             bytes_max,
             kind_max: u8::MAX,
@@ -60,6 +63,11 @@ impl OutStream {
         self.bytes
     }
 
+    /// Its part of the total.
+    pub fn held_bytes(&self) -> usize {
+        self.bytes + self.passed_bytes
+    }
+
     /// Including those that QUIC has accepted.
     pub fn unsent_bytes(&self, quic: &Connection) -> usize {
         self.bytes + quic.unsent_bytes(self.id)
@@ -76,18 +84,24 @@ impl OutStream {
                 return;
             }
             self.bytes -= written;
-            if let Some(total) = &self.total {
-                total.sub(written);
+            self.passed_bytes += written;
+            if self.chunk.is_empty() {
+                let chunk_bytes = std::mem::take(&mut self.passed_bytes);
+                self.release(chunk_bytes);
             }
+        }
+    }
+
+    fn release(&self, bytes: usize) {
+        if let Some(total) = &self.total {
+            total.sub(bytes);
         }
     }
 }
 
 impl Drop for OutStream {
     fn drop(&mut self) {
-        if let Some(total) = &self.total {
-            total.sub(self.bytes);
-        }
+        self.release(self.held_bytes());
     }
 }
 

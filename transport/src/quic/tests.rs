@@ -12,6 +12,8 @@ use quinn_proto::{ConnectionError, Dir, EcnCodepoint};
 use synod_engine::random::SplitMix64;
 
 use crate::crypto::tests::suite_between_replicas;
+use crate::driver::streams::OutStream;
+use crate::total::Total;
 use pair::{CALLED, CALLER, CALM, Make, Pair, Path};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -65,6 +67,34 @@ fn streams_arrive_whole_through_loss_disorder_and_new_keys() {
             }
         });
     }
+}
+
+#[test]
+fn a_frame_counts_in_full_while_its_end_waits_for_a_reader() {
+    const FRAME_BYTES: usize = 40 << 20;
+    let (mut pair, total) = (Pair::linked(OURS, 0, CALM), Total::default());
+    let id = pair.ends[CALLER].open(Dir::Uni).unwrap();
+    let mut out = OutStream::new(id, FRAME_BYTES, Some(total.clone()));
+    assert!(out.push(&vec![0; FRAME_BYTES].into(), &Bytes::new()));
+    out.write(pair.ends[CALLER].ours());
+    pair.run(SECOND);
+    assert!((1..FRAME_BYTES).contains(&out.bytes()), "a part has left");
+    assert_eq!([total.bytes(), out.held_bytes()], [FRAME_BYTES; 2]);
+
+    let input = pair.ends[CALLED].accept(Dir::Uni).unwrap();
+    pair.run_until(|pair| {
+        pair.ends[CALLED].read(input, &mut Vec::new());
+        out.write(pair.ends[CALLER].ours());
+        out.bytes() == 0
+    });
+    assert_eq!([total.bytes(), out.held_bytes()], [0; 2]);
+
+    assert!(out.push(&vec![0; FRAME_BYTES].into(), &Bytes::new()));
+    pair.run(SECOND);
+    out.write(pair.ends[CALLER].ours());
+    assert!(out.bytes() < FRAME_BYTES, "a part has left");
+    drop(out);
+    assert_eq!(total.bytes(), 0);
 }
 
 #[test]

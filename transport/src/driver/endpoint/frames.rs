@@ -17,6 +17,7 @@ use crate::driver::client::ClientStream;
 use crate::driver::connections::Stage;
 use crate::driver::end::End;
 use crate::driver::peer::PeerStreams;
+use crate::driver::streams::OutStream;
 use crate::invitation;
 use crate::link_report::LinkReport;
 use crate::metrics;
@@ -105,15 +106,15 @@ impl Endpoint {
 
     /// Whether many replies wait for this client.
     pub fn has_reply_backlog(&self, client: ClientId) -> bool {
-        let own = || self.queued_bytes(self.clients.connection(client)?);
+        let own = || Some(self.replies(self.clients.connection(client)?)?.bytes());
         self.limits
             .is_reply_backlog(self.clients.queued.bytes(), own)
     }
 
-    /// Of the replies that wait on a connection, if it is that of a client.
-    fn queued_bytes(&self, at: usize) -> Option<usize> {
+    /// The replies that wait on a connection, if it is that of a client.
+    fn replies(&self, at: usize) -> Option<&OutStream> {
         match &self.connections.get(at)?.stage {
-            Stage::Client(client) => Some(client.out.bytes()),
+            Stage::Client(client) => Some(&client.out),
             _ => None,
         }
     }
@@ -141,7 +142,7 @@ impl Endpoint {
         if bytes <= bytes_max {
             return;
         }
-        let queue = |at| Some((at, self.queued_bytes(at)?));
+        let queue = |at| Some((at, self.replies(at)?.held_bytes()));
         let queues = self.clients.connections().into_iter().filter_map(queue);
         for at in slow_clients::to_disconnect(queues, bytes, bytes_max) {
             self.too_slow(at, "all clients, and most of them for this one", bytes_max);
