@@ -290,7 +290,7 @@ impl Endpoint {
         !self.responses.is_empty() || self.connections.has_output()
     }
 
-    /// When the next turn is due, even if nothing arrives.
+    /// When the next turn is due, even if nothing arrives. Deadlines that have moved are listed anew first, so that they end no sleep.
     pub fn deadline(&mut self) -> Option<Instant> {
         self.connections.update_first_deadlines();
         earliest(&[

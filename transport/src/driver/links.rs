@@ -83,6 +83,7 @@ impl Links {
         })
     }
 
+    /// The caller may give it an address or a connection, so [`Links::iter`] includes it from now on.
     pub fn get_mut(&mut self, peer: ReplicaId) -> Option<&mut Link> {
         let link = self.all.get_mut(usize::from(peer.0))?.as_mut()?;
         self.used.insert(peer);
