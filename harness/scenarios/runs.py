@@ -124,6 +124,21 @@ def client_cpu(result):
     return result["client_cpu_us_per_command"]
 
 
+def slot_cpu(results):
+    """The CPU time of a slot by itself, and that of each command in it: a line through runs with slots of different sizes."""
+    sizes = [result["acknowledged_total"] / result["verification"]["slots"] for result in results]
+    points = [(commands, commands * cpu(result)) for commands, result in zip(sizes, results)]
+    # Relative errors count, so that the largest slots do not decide alone.
+    weights = [1 / cost**2 for _, cost in points]
+    total = sum(weights)
+    x = sum(weight * commands for weight, (commands, _) in zip(weights, points)) / total
+    y = sum(weight * cost for weight, (_, cost) in zip(weights, points)) / total
+    spread = sum(weight * (commands - x) ** 2 for weight, (commands, _) in zip(weights, points))
+    common = sum(weight * (commands - x) * (cost - y) for weight, (commands, cost) in zip(weights, points))
+    slope = common / spread
+    return y - slope * x, slope
+
+
 def p50(result):
     return result["latency_us"]["p50"]
 

@@ -31,13 +31,13 @@ from far import far_outages, far_reads, far_returns, far_snapshot, stalling_disk
 from gaps import absent_follower, gaps, waiting_client
 from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients, overload, probes, returns, shared_connections
 from paths import paths, random_paths
-from reference import reference
-from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, summary, tail, throughput
+from reference import clients_reference, link_reference
+from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, slot_cpu, summary, tail, throughput
 from tails import beginning, lingering, peak, rates, steady, steady_lingering
 from uneven import far_failover, full_interfaces, hard_paths, narrow_clients, partial_failures, second_interface, uneven
 
 # The rows of `--only link`.
-LINK = "ethernet-128 ethernet-1k loopback-64 loopback-1024 loopback-16384 lone open-loop slots nine steady beginning kills calm narrow regions".split()
+LINK = "ethernet-128 ethernet-1k loopback-64 loopback-1024 loopback-16384 lone open-loop slots link-reference nine steady beginning kills calm narrow regions".split()
 # The key-value store, whose values have 100 bytes.
 STORE = ["--state-machine", "kv", "--payload", 100]
 
@@ -95,25 +95,9 @@ def open_loop(runs):
 
 
 def slots(runs):
-    """The CPU time of a slot, by the number of its commands: a line whose beginning is what a slot costs by itself."""
-    points = []
-    for outstanding in (64, 1024, 16384):
-        (results,) = runs.several(["--outstanding", outstanding])
-        for result in results:
-            commands = result["acknowledged_total"] / result["verification"]["slots"]
-            points.append((commands, commands * cpu(result)))
-    # Relative errors count, so that the largest slots do not decide alone.
-    weights = [1 / cost**2 for _, cost in points]
-    total = sum(weights)
-    x = sum(weight * commands for weight, (commands, _) in zip(weights, points)) / total
-    y = sum(weight * cost for weight, (_, cost) in zip(weights, points)) / total
-    spread = sum(weight * (commands - x) ** 2 for weight, (commands, _) in zip(weights, points))
-    common = sum(weight * (commands - x) * (cost - y) for weight, (commands, cost) in zip(weights, points))
-    slope = common / spread
-    return {
-        "CPU per slot, us": at_most(90, y - slope * x),
-        "and per command, us": {"value": round(slope, 3)},
-    }
+    results = [result for outstanding in (64, 1024, 16384) for result in runs.several(["--outstanding", outstanding])[0]]
+    of_slot, of_command = slot_cpu(results)
+    return {"CPU per slot, us": at_most(90, of_slot), "and per command, us": {"value": round(of_command, 3)}}
 
 
 def nine_replicas(runs):
@@ -331,6 +315,7 @@ ROWS = [
     ("rates", "loopback, open loops with and without gathering, and raft-rs", 8, rates),
     ("lingering", "loopback, 400,000 commands/s, batches that linger", 3, lingering),
     ("slots", "loopback, what a slot costs", 3, slots),
+    ("link-reference", "CPU time, against the commit that set the targets", 14, link_reference),
     ("nine", "loopback, 1,024 outstanding, more replicas", 3, nine_replicas),
     ("steady", "loopback, ten minutes at half the peak", 13, steady),
     ("steady-linger", "loopback, the same with --linger 1000", 13, steady_lingering),
@@ -348,7 +333,7 @@ ROWS = [
     ("replaced", "loopback, all replicas are replaced at half the peak", 5, replaced),
     ("clients", "loopback, clients with their own connections", 3, many_clients),
     ("sessions", "loopback, clients that share connections", 3, lambda runs: many_clients(runs, shared_connections)),
-    ("reference", "loopback, against the commit that set the targets", 12, reference),
+    ("reference", "loopback, against the commit that set the targets", 8, clients_reference),
     ("crowd", "loopback, 10,000 clients, 20,000 commands/s", 4, crowd),
     ("crowd-failover", "loopback, the leader of 10,000 connections dies", 3, crowd_failover),
     ("overload", "loopback, 64 clients want twice what the leader takes in", 1, overload),
