@@ -16,3 +16,7 @@ mod regressions;
 mod replicated;
 mod share;
 mod storms;
+
+/// The allocator of the system took a tenth of the time of these tests.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
