@@ -1,6 +1,6 @@
 """The rows of targets.py that compare with the commit at which the targets were set.
 
-Most of them are absolute figures, and a shared machine is twice as fast on one day as on another. Here each is divided by what that
+Many of them are absolute figures, and a shared machine is twice as fast on one day as on another. Here each is divided by what that
 commit reached when they were set, and the commit is measured again in turns with this build.
 """
 

@@ -315,7 +315,7 @@ ROWS = [
     ("rates", "loopback, open loops with and without gathering, and raft-rs", 8, rates),
     ("lingering", "loopback, 400,000 commands/s, batches that linger", 3, lingering),
     ("slots", "loopback, what a slot costs", 3, slots),
-    ("link-reference", "CPU time, against the commit that set the targets", 14, link_reference),
+    ("link-reference", "CPU time, against the commit that set the targets", 11, link_reference),
     ("nine", "loopback, 1,024 outstanding, more replicas", 3, nine_replicas),
     ("steady", "loopback, ten minutes at half the peak", 13, steady),
     ("steady-linger", "loopback, the same with --linger 1000", 13, steady_lingering),
