@@ -11,6 +11,10 @@ use model::scope::{Bug, Scope};
 use model::search::{Explored, Search};
 use synod_engine::ids::ReplicaSet;
 
+/// The search allocates all the time, and this allocator does that faster than the system's.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Replica 1 leads and a client's value reaches it, replica 2 stands: slot 1 is chosen, slots 2 and 3 are fought for.
 const HANDOVER: Scope = Scope {
     name: "handover",

@@ -36,6 +36,10 @@ use std::sync::Mutex;
 use oracle::Event;
 use search::Search;
 
+/// The search allocates all the time, and this allocator does that faster than the system's.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const SEEDS: u64 = 32;
 const BRANCHES: u64 = 3_000;
 const FAILURES_SHOWN: usize = 20;

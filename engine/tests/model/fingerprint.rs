@@ -22,11 +22,11 @@
 //! [`Event::Stand`]: crate::model::node::Event::Stand
 
 use std::fmt::Write;
-use std::hash::{DefaultHasher, Hash, Hasher};
 
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, ReplicaSet, Slot, Time};
 use synod_engine::message::Record;
 use synod_engine::output::Output;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::model::node::Node;
 use crate::model::scope::Scope;
@@ -39,8 +39,8 @@ pub enum Role {
     Leader,
 }
 
-/// Two hashes of the same text with different beginnings: equal texts have equal ones, and others practically never.
-pub type Fingerprint = (u64, u64);
+/// A hash of the text: equal texts have equal ones, and others practically never.
+pub type Fingerprint = u128;
 
 pub fn of(scope: &Scope, node: &Node) -> (Fingerprint, Role, ReplicaSet) {
     let text = format!("{:?}", node.replica);
@@ -57,7 +57,7 @@ pub fn of(scope: &Scope, node: &Node) -> (Fingerprint, Role, ReplicaSet) {
         node.votes(),
         node.learned()
     );
-    (hash(&canonical), role, paused(&text))
+    (xxh3_128(canonical.as_bytes()), role, paused(&text))
 }
 
 /// What a restart would make of the durable records, and the others as they are; or, if there will be no restart,
@@ -88,16 +88,6 @@ fn write_disk(scope: &Scope, node: &Node, cut: &Cut, canonical: &mut String) {
             }
         };
     }
-}
-
-fn hash(text: &str) -> Fingerprint {
-    let with = |start: u8| {
-        let mut hasher = DefaultHasher::new();
-        hasher.write_u8(start);
-        text.hash(&mut hasher);
-        hasher.finish()
-    };
-    (with(1), with(2))
 }
 
 fn role(text: &str) -> Role {

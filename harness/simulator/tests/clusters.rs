@@ -17,6 +17,6 @@ mod replicated;
 mod share;
 mod storms;
 
-/// The allocator of the system took a tenth of the time of these tests.
+/// A simulation allocates all the time, and this allocator does that faster than the system's.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
