@@ -7,6 +7,7 @@ commit reached when they were set, and the commit is measured again in turns wit
 import functools
 import math
 import pathlib
+import shutil
 import subprocess
 
 from runs import at_least, at_most, client_cpu, cpu, median, ratios, slot_cpu, summary, throughput
@@ -76,6 +77,9 @@ def clients_reference(runs):
 
 
 def link_reference(runs):
+    # The last load needs it, a quarter of an hour from now.
+    if not shutil.which("unshare") or subprocess.run([*NARROW_LOOPBACK, "true"]).returncode:
+        raise SystemExit("link-reference needs a network namespace: install unshare (util-linux) and ip (iproute2), and allow user namespaces")
     reference = Reference(runs)
     closed = {outstanding: reference.measure(["--outstanding", outstanding]) for outstanding in CLOSED_LOOPS}
     for outstanding, goal in CLOSED_LOOPS.items():
