@@ -207,6 +207,9 @@ fn flags(runs: &[RunFolder], summary: &Summary) -> Vec<String> {
             found.any(|(found, _)| found == spoiler)
         });
     }
+    flag("stalled by the host", &|run| {
+        run.result.host_stalls.is_some()
+    });
     flag("at the disk's limit", &|run| {
         run.result.is_at_limit_of_disk()
     });

@@ -1,23 +1,27 @@
 //! `synod run`: a whole experiment. Starts a cluster and a load, injects the faults, measures, checks, reports.
 
 pub mod arguments;
+mod freed_memory;
 mod minutes;
 mod outages;
 pub mod outcome;
 pub mod punctuality;
 pub mod table;
+pub mod witness;
 
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use synod_load::punctuality::monotonic_ns;
 use synod_process::failure::{DiskFailed, describe};
 use synod_process::interrupt;
 use synod_process::machine_time::MachineTime;
 use synod_process::output::{expect_text, say};
 use synod_process::progress::Progress;
 use synod_records::fault_report::FaultReport;
+use synod_records::host_stalls::HostStalls;
 use synod_records::load_result::LoadResult;
 use synod_records::machine_use::MachineUse;
 use synod_records::minute::Minute;
@@ -35,9 +39,10 @@ use crate::layout::Layout;
 use crate::links::Links;
 use crate::power;
 use arguments::RunArguments;
+use freed_memory::FreedMemory;
 use minutes::Watch;
 use outcome::{Measured, Outcome};
-use punctuality::Witness;
+use witness::Witness;
 
 /// How soon the end of a process on another machine is noticed.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
@@ -68,6 +73,7 @@ pub fn run(arguments: &RunArguments) -> anyhow::Result<()> {
 /// Does a whole run and writes its results.
 pub fn perform(plan: &Plan, progress: &Arc<Progress>) -> anyhow::Result<Outcome> {
     interrupt::listen()?;
+    let freed = FreedMemory::watch(plan);
     let layout = plan.create_layout()?;
     let deployment = Deployment {
         plan,
@@ -76,7 +82,7 @@ pub fn perform(plan: &Plan, progress: &Arc<Progress>) -> anyhow::Result<Outcome>
         progress,
     };
     let deployed =
-        deployment.run(async |cluster, links| measure(cluster, links, progress).await)?;
+        deployment.run(async |cluster, links| measure(cluster, links, freed, progress).await)?;
     let mut outcome = Outcome::new(plan, deployed.machine, deployed.done);
     outcome.result.hosts = deployed.hosts;
     // Whatever could not be cleaned up afterwards, what was measured is kept.
@@ -91,9 +97,13 @@ pub fn perform(plan: &Plan, progress: &Arc<Progress>) -> anyhow::Result<Outcome>
 async fn measure(
     cluster: &mut Cluster<'_>,
     links: &mut Links,
+    freed: Option<FreedMemory>,
     progress: &Arc<Progress>,
 ) -> anyhow::Result<Measured> {
     cluster.wait_for_segments(progress).await?;
+    if let Some(freed) = freed {
+        freed.wait(progress).await;
+    }
     let leader = cluster.wait_for_planned_leader(progress).await?;
     let load = cluster.plan.load.label();
     progress.step(&format!("replica {} leads; {load}", leader.0));
@@ -182,9 +192,11 @@ impl Window {
             },
         };
         if let (Some(generator), Some(witness)) = (&mut load.generator, witness) {
-            let pauses = witness.end();
-            metrics.quota_pauses = QuotaPauses::among(&pauses);
-            let paused_ms = generator.without(&pauses);
+            let seen = witness.end();
+            metrics.quota_pauses = QuotaPauses::among(&seen.pauses);
+            metrics.host_stalls =
+                HostStalls::among(&load.stalls, &seen.page_reports, &metrics.window_ns);
+            let paused_ms = generator.without(&seen.pauses);
             if paused_ms > 0.0 {
                 progress.step(&format!(
                     "warning: this machine stood still for {paused_ms:.0} ms in total, and with it the system under test"
@@ -227,7 +239,7 @@ async fn run_window(
     let start_watch = Watch::prepare(directories);
     unless_ended(load.window_start(), cluster, watching).await?;
     progress.begin_window();
-    let start = tokio::time::Instant::now();
+    let (start, start_ns) = (tokio::time::Instant::now(), monotonic_ns());
     *watch = Some(start_watch());
     let mut counters = WindowCounters::default();
     counters.begin(&cluster.statuses(&cluster.ids()).await?);
@@ -242,9 +254,11 @@ async fn run_window(
     let injected = injector.inject(&plan.faults, cluster, links, Some(&mut counters));
     injected.await?;
     unless_ended(load.window_end(), cluster, watching).await?;
+    let window_ns = start_ns..monotonic_ns();
     let cores = began.and_then(|began| Some(MachineTime::now()?.since(&began)));
     cluster.check().await?;
     Ok(WindowMetrics {
+        window_ns,
         machine_use: cores.map(MachineUse::of),
         ..counters.end(&cluster.statuses(&cluster.ids()).await?)
     })

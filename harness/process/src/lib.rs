@@ -29,6 +29,7 @@ pub mod numbers;
 pub mod open_files;
 pub mod output;
 pub mod own_folder;
+pub mod page_reports;
 pub mod parent;
 pub mod ports;
 pub mod proc_fs;

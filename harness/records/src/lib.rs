@@ -30,6 +30,7 @@ pub mod full_disk;
 pub mod generator;
 pub mod history;
 pub mod host;
+pub mod host_stalls;
 pub mod latencies;
 pub mod latency_log;
 pub mod links_report;

@@ -17,6 +17,7 @@ use crate::full_disk::FullDisk;
 use crate::generator::Generator;
 use crate::history::HistoryResult;
 use crate::host::HostRecord;
+use crate::host_stalls::HostStalls;
 use crate::links_report::LinksReport;
 use crate::load_file::Load;
 use crate::load_result::{
@@ -133,6 +134,9 @@ pub struct RunResult {
     /// Present if a quota of CPU time stopped the machine again and again while the load ran, and that machine is the only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_pauses: Option<QuotaPauses>,
+    /// Present if nothing was answered while the host of a virtual machine took back free memory, and that machine is the only one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_stalls: Option<HostStalls>,
     /// Syncs of all replicas together.
     #[serde(default)]
     pub syncs: u64,

@@ -1,12 +1,14 @@
 //! What the replicas counted during the measured window, over restarts, and where they stood at its end.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use synod_engine::ids::ReplicaId;
 use synod_engine::metrics::{Kind, Metric, Readings};
 use synod_engine::wire::client::ReplicaStatus;
 use synod_node::metrics;
 use synod_process::usage::{DISK_WRITTEN_BYTES, Usage};
+use synod_records::host_stalls::HostStalls;
 use synod_records::machine_use::MachineUse;
 use synod_records::quota_pauses::QuotaPauses;
 
@@ -28,10 +30,14 @@ pub struct WindowMetrics {
     pub counters: BTreeMap<String, u64>,
     /// Gauges and watermarks at the end of the window, by replica.
     pub gauges: BTreeMap<u8, BTreeMap<String, u64>>,
+    /// When the window began and ended, by the monotonic clock of this machine.
+    pub window_ns: Range<u64>,
     /// What the whole machine did meanwhile, if there is only one.
     pub machine_use: Option<MachineUse>,
     /// How often a quota stopped it.
     pub quota_pauses: Option<QuotaPauses>,
+    /// How often its host held up the cluster.
+    pub host_stalls: Option<HostStalls>,
 }
 
 /// What the kernel counts for a process, whatever it is.
@@ -71,8 +77,7 @@ impl WindowCounters {
         WindowMetrics {
             counters: self.carried,
             gauges,
-            machine_use: None,
-            quota_pauses: None,
+            ..WindowMetrics::default()
         }
     }
 }

@@ -14,7 +14,7 @@ use super::found::{Clients, Found};
 use super::plan::Plan;
 use crate::cluster::show;
 use crate::process::{Launch, Process};
-use crate::run::punctuality::Witness;
+use crate::run::witness::Witness;
 use crate::system::adapter::AdapterLoad;
 
 /// The clients begin this long after they were told to, which is enough to tell them.
@@ -68,7 +68,7 @@ pub async fn play(
     let mut load = result.context("the load ended without a result")?;
     load.incomplete = ended_by.map(str::to_owned);
     if let Some(generator) = &mut load.generator {
-        generator.without(&witness.end());
+        generator.without(&witness.end().pauses);
         // They are of a clock that means nothing to a reader.
         generator.pauses.clear();
     }

@@ -99,6 +99,7 @@ impl Outcome {
             }),
             machine_use: window.machine_use,
             quota_pauses: window.quota_pauses,
+            host_stalls: window.host_stalls,
             syncs,
             commands_per_sync: ratio(commands, syncs_of_one, 2),
             elections: window.counter(metrics::ELECTIONS),

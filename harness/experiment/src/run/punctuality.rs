@@ -6,13 +6,8 @@
 //! process that watches the run did not get a CPU either are the machine's (a hypervisor took it away, say): the system
 //! stood still as well, and a warning is all there is to say.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
-
-use synod_load::punctuality::{BEAT, PAUSE_NS_MIN, monotonic_ns};
+use synod_load::punctuality::PAUSE_NS_MIN;
 use synod_records::load_result::LoadResult;
-use synod_records::quota_pauses;
 
 /// A pause is a problem from this length on ...
 pub const PAUSE_MS_MAX: f64 = 200.0;
@@ -56,52 +51,6 @@ pub fn problem(load: &LoadResult, seconds: f64) -> Option<String> {
         ));
     }
     None
-}
-
-/// A thread that only sleeps, beside a load on the same machine, and notes when it was late.
-pub struct Witness {
-    over: Arc<AtomicBool>,
-    thread: Option<JoinHandle<Vec<(u64, u64)>>>,
-}
-
-impl Witness {
-    pub fn start() -> std::io::Result<Witness> {
-        let over = Arc::new(AtomicBool::new(false));
-        let seen = Arc::clone(&over);
-        let body = move || {
-            let (mut late, mut last_ns) = (Vec::new(), monotonic_ns());
-            while !seen.load(Ordering::Relaxed) {
-                std::thread::sleep(BEAT);
-                let (due_ns, now_ns) = (last_ns + BEAT.as_nanos() as u64, monotonic_ns());
-                // At most seventy a second, and only on a machine that hardly runs.
-                if now_ns.saturating_sub(due_ns) >= quota_pauses::PAUSE_NS_MIN {
-                    late.push((due_ns, now_ns));
-                }
-                last_ns = now_ns;
-            }
-            late
-        };
-        let thread = std::thread::Builder::new()
-            .name("witness".into())
-            .spawn(body)?;
-        Ok(Witness {
-            over,
-            thread: Some(thread),
-        })
-    }
-
-    /// When it did not run, as nanoseconds of the monotonic clock.
-    pub fn end(mut self) -> Vec<(u64, u64)> {
-        self.over.store(true, Ordering::Relaxed);
-        let joined = self.thread.take().map(JoinHandle::join);
-        joined.and_then(Result::ok).unwrap_or_default()
-    }
-}
-
-impl Drop for Witness {
-    fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
-    }
 }
 
 #[cfg(test)]
@@ -164,13 +113,5 @@ mod tests {
         let mut unknown = load(512.0, 512.0, 0.0, 515_000.0, 4_000.0);
         unknown.generator = None;
         assert_eq!(problem_of(unknown), "");
-    }
-
-    #[test]
-    fn a_witness_ends_and_returns_times_in_order() {
-        let witness = Witness::start().unwrap();
-        std::thread::sleep(3 * BEAT);
-        let late = witness.end();
-        assert!(late.iter().all(|(from, to)| from < to), "{late:?}");
     }
 }

@@ -196,6 +196,9 @@ fn cost_rows(rows: &mut Rows, result: &RunResult) {
     if let Some(pauses) = &result.quota_pauses {
         rows.row("DISTURBED", &pauses.complaint());
     }
+    if let Some(stalls) = &result.host_stalls {
+        rows.row("DISTURBED", &stalls.complaint());
+    }
     if result.is_at_limit_of_disk() {
         rows.row(
             "disk",
