@@ -99,6 +99,10 @@ def quota_pauses(result):
     return result.get("quota_pauses", {}).get("count", 0)
 
 
+def host_stalls(result):
+    return result.get("host_stalls", {}).get("count", 0)
+
+
 def median(results, figure):
     return statistics.median(figure(result) for result in results)
 

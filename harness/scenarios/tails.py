@@ -4,14 +4,19 @@ import functools
 import os
 import pathlib
 import statistics
+import subprocess
+import sys
 import tempfile
 import time
 
 from disk import PAGE, random_block
-from runs import SYNOD, TCP, at_most, cpu, median, p50, p99, quota_pauses, summary, throughput
+from runs import SYNOD, TCP, at_most, cpu, host_stalls, median, p50, p99, quota_pauses, summary, throughput
 
 FILE_BYTES = 256 << 20
 WRITES_PER_S = 1000
+# What a large program frees, and the time after which a host has taken that back.
+FREED_BYTES = 3 << 30
+CALM_S = 8
 
 
 def peak(runs):
@@ -63,6 +68,7 @@ def steady(runs, flags=()):
         "p99.9 / p50": at_most(5, spread(result)),
         "longest, ms": at_most(50, longest_ms(result)),
         "pauses by a quota": {"value": quota_pauses(result)},
+        "stalls while memory was taken back": {"value": host_stalls(result)},
         **tails("the disk alone, 1 min", [disk_alone(runs, rate, 60)]),
     }
 
@@ -121,3 +127,44 @@ def lingering(runs):
         for linger, results in found.items()
         for name, figure in figures.items()
     }
+
+
+def free_memory():
+    """Fills memory and ends, as a compiler does."""
+    subprocess.run([sys.executable, "-c", f"b'x' * {FREED_BYTES}"], check=True)
+
+
+def freed_memory(runs):
+    """What it does to a run and to the disk alone if a large program ends: docs/decisions/86-freed-memory.md."""
+    rate, seconds = 100_000, 10
+    run = functools.partial(runs.run, ["--rate", rate], seconds=seconds, warmup=1)
+    alone = functools.partial(disk_alone, runs, rate, seconds)
+
+    def after_it(measure):
+        free_memory()
+        return measure()
+
+    def during_the_load():
+        # The memory is freed when a run has long stopped waiting for that.
+        holder = subprocess.Popen([sys.executable, "-c", f"import time; held = b'x' * {FREED_BYTES}; print(flush=True); time.sleep(7)"], stdout=subprocess.PIPE)
+        with holder:
+            holder.stdout.readline()
+            return run()
+
+    def calmly(measure, *arguments):
+        time.sleep(CALM_S)
+        return measure(*arguments)
+
+    ways = {
+        "a run": (run,),
+        "a run after it": (after_it, run),
+        "a run during which it ends": (during_the_load,),
+        "the disk alone": (alone,),
+        "the disk alone after it": (after_it, alone),
+    }
+    figures = {}
+    for name, results in zip(ways, runs.in_turns([functools.partial(calmly, *way) for way in ways.values()])):
+        figures[f"{name}: longest, ms"] = summary(map(longest_ms, results))
+        if "problems" in results[0]:
+            figures[f"{name}: host_stalls"] = summary(map(host_stalls, results))
+    return figures

@@ -10,8 +10,8 @@
 The table and targets.json are written to --out after every row, with machine, commit, network and durability. Rows that were
 measured by the same build on the same machine are kept, so rows can be measured one after the other. "TCP" and "TLS" are raft-rs
 over plaintext TCP and over TCP with mutual TLS, with clients over the same transport, interleaved with Synod. The targets
-of the link apply to the fastest of raft-rs, openraft and OmniPaxos. Synod always has QUIC with mutual TLS. Needs Python 3.8 and
-nothing else; each row ends by itself. Exit code 1: a target was missed or a run failed.
+of the link apply to the fastest of raft-rs, openraft and OmniPaxos. Synod always has QUIC with mutual TLS. Needs Python 3.8, perf for
+`nine`, and git, unshare and ip for `link-reference`. Each row ends by itself. Exit code 1: a target was missed or a run failed.
 """
 
 import argparse
@@ -32,8 +32,8 @@ from gaps import absent_follower, gaps, waiting_client
 from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients, overload, probes, returns, shared_connections
 from paths import paths, random_paths
 from reference import clients_reference, link_reference
-from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, median, own_connections, p50, p99, ratios, slot_cpu, summary, tail, throughput
-from tails import beginning, lingering, peak, rates, steady, steady_lingering
+from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, host_stalls, median, own_connections, p50, p99, ratios, slot_cpu, summary, tail, throughput
+from tails import beginning, freed_memory, lingering, peak, rates, steady, steady_lingering
 from uneven import far_failover, full_interfaces, hard_paths, narrow_clients, partial_failures, second_interface, uneven
 
 # The rows of `--only link`.
@@ -123,6 +123,7 @@ def kills(runs, load=("--rate", 5000)):
         "median gap, ms": at_most(60, statistics.median(gaps)),
         "longest gap, ms": at_most(150, max(gaps)),
         # A gap is the longest pause up to the next kill, whatever its cause.
+        "stalls while memory was taken back": {"value": sum(map(host_stalls, results))},
         "longest write to a disk, ms": {"value": max(each["longest_persist_us"] for result in results for each in result["replica_gauges"].values()) / 1000},
     }
 
@@ -320,6 +321,7 @@ ROWS = [
     ("steady", "loopback, ten minutes at half the peak", 13, steady),
     ("steady-linger", "loopback, the same with --linger 1000", 13, steady_lingering),
     ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
+    ("freed-memory", "loopback, a program that has 3 GiB of memory ends", 12, freed_memory),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),
     ("gaps", "loopback, larger clusters and two ends at once", 6, gaps),
