@@ -17,4 +17,5 @@ mod offloads;
 mod paths;
 mod queries;
 mod revocation;
+mod stalled_clients;
 mod tickets;
