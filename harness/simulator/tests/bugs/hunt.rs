@@ -144,6 +144,7 @@ impl Programs {
 
     fn test_program(&self, target: &str) -> &Path {
         let programs = self.test_programs.get_or_init(|| {
+            println!("building the tests of that copy, which takes many minutes the first time");
             // The tests within the crates, which bear their names, and these beside them.
             let mut arguments = vec!["test", "--release", "--no-run", "--lib"];
             for (package, targets) in &self.tests {
