@@ -17,6 +17,8 @@ WRITES_PER_S = 1000
 # What a large program frees, and the time after which a host has taken that back.
 FREED_BYTES = 3 << 30
 CALM_S = 8
+# The load of a run has begun by then.
+START_S = 7
 
 
 def peak(runs):
@@ -129,9 +131,13 @@ def lingering(runs):
     }
 
 
-def free_memory():
-    """Fills memory and ends, as a compiler does."""
-    subprocess.run([sys.executable, "-c", f"b'x' * {FREED_BYTES}"], check=True)
+def hold_memory(seconds):
+    """A process that has filled its memory, and ends so much later, as a compiler does."""
+    program = f"import time; held = b'x' * {FREED_BYTES}; print(flush=True); time.sleep({seconds})"
+    holder = subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE)
+    if not holder.stdout.readline():
+        raise SystemExit(f"freed-memory needs {FREED_BYTES >> 30} GiB of free memory")
+    return holder
 
 
 def freed_memory(runs):
@@ -141,15 +147,15 @@ def freed_memory(runs):
     alone = functools.partial(disk_alone, runs, rate, seconds)
 
     def after_it(measure):
-        free_memory()
+        hold_memory(0).communicate()
         return measure()
 
     def during_the_load():
-        # The memory is freed when a run has long stopped waiting for that.
-        holder = subprocess.Popen([sys.executable, "-c", f"import time; held = b'x' * {FREED_BYTES}; print(flush=True); time.sleep(7)"], stdout=subprocess.PIPE)
-        with holder:
-            holder.stdout.readline()
-            return run()
+        before = len(runs.failures)
+        with hold_memory(START_S):
+            result = run()
+        runs.excuse_rate(before)
+        return result
 
     def calmly(measure, *arguments):
         time.sleep(CALM_S)

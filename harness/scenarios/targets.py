@@ -3,7 +3,7 @@
 
     cargo build --release -p synod-harness --bin synod
     harness/scenarios/targets.py                        # all rows: four to five hours, on a quiet machine
-    harness/scenarios/targets.py --only link            # the table of docs/targets.md: about two hours
+    harness/scenarios/targets.py --only link            # the table of docs/targets.md: more than two hours
     harness/scenarios/targets.py --only narrow,kills    # these rows
     harness/scenarios/targets.py --list                 # the rows, with the minutes that each takes
 
@@ -321,7 +321,7 @@ ROWS = [
     ("steady", "loopback, ten minutes at half the peak", 13, steady),
     ("steady-linger", "loopback, the same with --linger 1000", 13, steady_lingering),
     ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
-    ("freed-memory", "loopback, a program that has 3 GiB of memory ends", 12, freed_memory),
+    ("freed-memory", "loopback, a program that has 3 GiB of memory ends", 13, freed_memory),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),
     ("gaps", "loopback, larger clusters and two ends at once", 6, gaps),
