@@ -1,5 +1,5 @@
 //! Stalls that the host of a virtual machine has caused while it took back free memory. The guest reports such memory every two seconds,
-//! and a host that serves all devices with one thread serves no disk meanwhile (docs/decisions/86-freed-memory.md).
+//! and some hosts serve no disk meanwhile (docs/decisions/86-freed-memory.md).
 
 use std::ops::Range;
 
