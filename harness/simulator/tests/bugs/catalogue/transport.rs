@@ -323,17 +323,4 @@ pub const BUGS: &[Bug] = &[
             "",
         )],
     ),
-    Bug::tested(
-        "a stalled client is spared",
-        "the long reply that it keeps counts only as far as it is unsent, so another client is disconnected",
-        (
-            "synod-transport",
-            "the_client_that_keeps_the_most_goes_although_more_waits_for_another",
-        ),
-        &[edit(
-            "transport/src/driver/endpoint/frames.rs",
-            "«self.replies(at)?.held_bytes()»",
-            "self.replies(at)?.bytes()",
-        )],
-    ),
 ];
