@@ -113,8 +113,7 @@ impl Drop for Throttled {
 #[ignore = "needs root; see CONTRIBUTING.md"]
 fn a_control_group_that_throttles_is_found_and_named() {
     let (group, out) = (Throttled::make(), directory());
-    let script =
-        r#"echo $$ > "$1/cgroup.procs" && exec "$2" calibrate --only cores --json --out "$3""#;
+    let script = r#"echo $$ > "$1/cgroup.procs" && exec "$2" calibrate --only cores,clock --json --out "$3""#;
     let mut shell = Command::new("sh");
     shell
         .args(["-c", script, "sh"])
@@ -130,4 +129,7 @@ fn a_control_group_that_throttles_is_found_and_named() {
             .contains("quota of a control group"),
         "{found}"
     );
+    let said = String::from_utf8_lossy(&ended.stderr);
+    let (early, _) = said.split_once("2 of 2").expect("progress");
+    assert!(early.contains("will fail: the quota"), "{said}");
 }

@@ -73,9 +73,14 @@ fn measure(
         ..Calibration::default()
     };
     let mut instrument = Instrument::new(folder, data, arguments.plant, progress);
-    let parts = arguments.parts();
+    let (parts, mut told) = (arguments.parts(), 0);
     for (part, number) in parts.iter().zip(1..) {
         interrupt::check()?;
+        // The rest takes minutes, which nobody should have to wait to hear that they were in vain.
+        for problem in verdict::problems(&found).iter().skip(told) {
+            progress.step(&format!("this calibration will fail: {problem}"));
+            told += 1;
+        }
         progress.step(&format!("{number} of {}: {}", parts.len(), part.work()));
         match part {
             Part::Cores => found.cores = cores::measure(found.machine.cores),
