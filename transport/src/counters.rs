@@ -186,8 +186,7 @@ impl Counters {
         );
         report(metrics::PROTOCOL_VIOLATIONS, self.protocol_violations.get());
         self.report_datagrams(report);
-        report(metrics::PROCESS_CPU_US, process_cpu_us());
-        report(metrics::PROCESS_SLEEPS, process_sleeps());
+        report_process(report);
     }
 
     fn report_datagrams(&self, report: &mut Report<'_>) {
@@ -218,9 +217,18 @@ fn process_cpu_us() -> u64 {
     u64::try_from(micros).unwrap_or(0)
 }
 
-/// How often a thread of the process went to sleep, or 0 if the kernel does not tell.
-fn process_sleeps() -> u64 {
-    let usage = getrusage(UsageWho::RUSAGE_SELF);
-    let sleeps = usage.map_or(0, |usage| usage.voluntary_context_switches());
-    u64::try_from(sleeps).unwrap_or(0)
+/// What the kernel does not tell is 0.
+fn report_process(report: &mut Report<'_>) {
+    let (sleeps, faults) = getrusage(UsageWho::RUSAGE_SELF).map_or((0, 0), |usage| {
+        (
+            usage.voluntary_context_switches(),
+            usage.major_page_faults(),
+        )
+    });
+    report(metrics::PROCESS_CPU_US, process_cpu_us());
+    report(metrics::PROCESS_SLEEPS, sleeps.try_into().unwrap_or(0));
+    report(
+        metrics::PROCESS_MAJOR_FAULTS,
+        faults.try_into().unwrap_or(0),
+    );
 }

@@ -146,4 +146,6 @@ synod_engine::define_metrics! {
     PROCESS_CPU_US: Counter, Microseconds;
     /// Times that a thread of the process went to sleep, and had to be woken.
     PROCESS_SLEEPS: Counter, Times;
+    /// Times that a thread of the process waited for a disk, because a page of its program or its memory had been dropped or swapped out.
+    PROCESS_MAJOR_FAULTS: Counter, Times;
 }
