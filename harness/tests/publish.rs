@@ -15,19 +15,40 @@ fn check(folder: &Path) -> Finished {
     run(&["publish", "check", folder.to_str().expect("utf-8")])
 }
 
+fn copy_result(name: &str, to: &Path) {
+    let copied = Command::new("cp")
+        .arg("-r")
+        .args([&published().join(name), to])
+        .status();
+    assert!(copied.expect("there is cp").success());
+}
+
+fn replace(file: &Path, old: &str, new: &str) {
+    let text = std::fs::read_to_string(file).expect("text");
+    assert!(text.contains(old), "{}: no {old}", file.display());
+    std::fs::write(file, text.replace(old, new)).expect("written");
+}
+
 /// What is said of a copy of a published result, in one file of which `old` has become `new`.
 fn changed(file: &str, old: &str, new: &str) -> Finished {
     let folder = directory();
     let copy = folder.path().join("copy");
-    let copied = Command::new("cp")
-        .arg("-r")
-        .args([&published().join("duration-3"), &copy])
-        .status();
-    assert!(copied.expect("there is cp").success());
-    let text = std::fs::read_to_string(copy.join(file)).expect("text");
-    assert!(text.contains(old), "{file}: no {old}");
-    std::fs::write(copy.join(file), text.replace(old, new)).expect("written");
+    copy_result("duration-3", &copy);
+    replace(&copy.join(file), old, new);
     check(&copy)
+}
+
+/// Contents without pages. These are the names, commands and further lines of the results, and the first one is on the front page.
+fn write_contents(folder: &Path, results: &[[&str; 3]]) {
+    let mut text = "page = []\n".to_owned();
+    for [name, command, more] in results {
+        text += &format!("[[result]]\nname = \"{name}\"\ncommand = \"{command}\"\n{more}\n");
+    }
+    text += "[front]\nintroduction = \"\"\nfairness = []\n";
+    for key in ["headline", "again", "calibration"] {
+        text += &format!("{key} = \"{}\"\n", results[0][0]);
+    }
+    std::fs::write(folder.join("contents.toml"), text).expect("written");
 }
 
 #[test]
@@ -79,16 +100,52 @@ fn each_rule_refuses_a_result_that_breaks_it() {
     assert_eq!(check(directory().path()).code, Some(2));
 }
 
+#[test]
+fn a_result_of_another_commit_is_admitted_only_if_the_contents_name_that_commit() {
+    let edition = directory();
+    let [new, old] = ["new", "old"].map(|name| edition.path().join(name));
+    copy_result("duration-3", &new);
+    copy_result("default", &old);
+    let result = old.join("result.json");
+    replace(&result, "\"commit\": \"", "\"commit\": \"abc");
+    let text = std::fs::read_to_string(&result).expect("text");
+    let json: serde_json::Value = serde_json::from_str(&text).expect("json");
+    let commit = json["machine"]["commit"].as_str().expect("a commit");
+    let kept = format!("kept_from = \"{commit}\"");
+    let expect = |[of_new, of_old]: [&str; 2], code: i32, words: &str| {
+        let results = [["new", "synod run", of_new], ["old", "synod run", of_old]];
+        write_contents(edition.path(), &results);
+        let finished = check(edition.path());
+        let said = finished.stdout + &finished.stderr;
+        assert!(
+            finished.code == Some(code) && said.contains(words),
+            "{said}"
+        );
+    };
+    expect(["", ""], 1, "several builds");
+    expect(["", &kept], 0, "old is kept from abc");
+    expect(["", "kept_from = \"def\""], 1, "was measured at abc");
+    expect([&kept, &kept], 2, "on the front page");
+    replace(&result, "\"lost\": 0", "\"lost\": 1");
+    expect(["", &kept], 1, "were lost");
+}
+
 /// The build of a test is no release build, so what it measures is kept and refused.
 #[test]
 fn listed_commands_are_run_once_and_their_data_is_kept_without_paths() {
     let (_turn, clone) = (one_at_a_time(), directory());
     let folder = clone.path().join("results/published");
     std::fs::create_dir_all(&folder).expect("made");
-    let contents = "page = []\n[[result]]\nname = \"one\"\ncommand = \"synod run --seconds 1 --warmup 0 --outstanding 8\"\n\
-                    [[result]]\nname = \"two\"\ncommand = \"synod run\"\nelsewhere = true\n\
-                    [front]\nintroduction = \"\"\nheadline = \"one\"\nagain = \"one\"\ncalibration = \"one\"\nfairness = []\n";
-    std::fs::write(folder.join("contents.toml"), contents).expect("written");
+    let results = [
+        [
+            "one",
+            "synod run --seconds 1 --warmup 0 --outstanding 8",
+            "",
+        ],
+        ["two", "synod run", "elsewhere = true"],
+        ["three", "synod run", "kept_from = \"abc\""],
+    ];
+    write_contents(&folder, &results);
     let measure = || {
         let ended = synod()
             .args(["publish", "measure"])
@@ -103,7 +160,7 @@ fn listed_commands_are_run_once_and_their_data_is_kept_without_paths() {
             "{said:?}"
         );
         assert!(said[1].contains("measure --only two"), "{said:?}");
-        assert!(!folder.join("two").exists());
+        assert!(!folder.join("two").exists() && !folder.join("three").exists());
         std::fs::read_to_string(folder.join("one/result.json")).expect("kept")
     };
     let first = measure();
@@ -117,6 +174,12 @@ fn the_site_needs_nothing_outside_its_folder() {
     let [from, to] = [published(), site.path().to_owned()].map(|it| it.display().to_string());
     let finished = run(&["publish", "site", &from, "--out", &to]);
     assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    let trust = std::fs::read_to_string(site.path().join("trust.html")).expect("written");
+    let contents = std::fs::read_to_string(published().join("contents.toml")).expect("text");
+    assert_eq!(
+        trust.contains("is kept from an earlier edition"),
+        contents.contains("\nkept_from = ")
+    );
     let questions = [
         "throughput",
         "latency",
@@ -131,7 +194,7 @@ fn the_site_needs_nothing_outside_its_folder() {
         let page = std::fs::read_to_string(site.path().join(format!("{name}.html"))).expect(name);
         for part in [
             "<svg",
-            "<code>synod sweep ",
+            " --out results/measured-",
             "/comparison.json\"",
             "/latency.hlog\"",
         ] {

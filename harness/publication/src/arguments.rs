@@ -28,7 +28,7 @@ pub struct MeasureArguments {
     /// The folder with contents.toml
     #[arg(default_value = PUBLISHED, value_name = "FOLDER")]
     pub folder: PathBuf,
-    /// Only these results, separated by commas [default: all but those for a second machine]
+    /// Only these results, separated by commas [default: all but those for a second machine, and those that are kept from an earlier edition]
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     pub only: Vec<String>,
 }

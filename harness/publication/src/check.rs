@@ -1,6 +1,6 @@
 //! `synod publish check`: the rules of admission, as `results/README.md` has them in words.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -31,8 +31,10 @@ pub type CommandCheck = fn(&[String]) -> Result<(), String>;
 pub struct Findings {
     pub results: usize,
     pub runs: usize,
-    /// Of the builds that measured.
+    /// Of the builds that measured this edition.
     pub commits: BTreeSet<String>,
+    /// The results that are kept from earlier editions, each with its commit.
+    pub kept: BTreeMap<String, String>,
     /// Each names a file or folder, and the rule.
     pub broken: Vec<String>,
 }
@@ -50,6 +52,9 @@ pub fn run(folder: &Path, json: bool, can_run: CommandCheck) -> anyhow::Result<(
         (false, true) => {
             let commits = Vec::from_iter(findings.commits.iter().cloned()).join(", ");
             say!("admitted: {seen}, of commit {commits}")?;
+            for (name, commit) in &findings.kept {
+                say!("  {name} is kept from {commit}")?;
+            }
         }
         (false, false) => say!("{}", findings.broken.join("\n"))?,
     }
@@ -64,12 +69,20 @@ pub fn run(folder: &Path, json: bool, can_run: CommandCheck) -> anyhow::Result<(
 /// `names` must stand in no file.
 pub fn check(folder: &Path, can_run: CommandCheck, names: &[String]) -> anyhow::Result<Findings> {
     let mut findings = Findings::default();
-    for result in findings.results_in(folder)? {
+    let has_contents = folder.join(contents::FILE).exists();
+    let contents = has_contents.then(|| Contents::read(folder)).transpose()?;
+    for result in findings.results_in(folder, contents.as_ref())? {
         findings.results += 1;
         findings.look_at_files(&result, names)?;
-        match Published::read(&result) {
-            Ok(published) => findings.look_at(&result, &published, can_run),
-            Err(error) => findings.broken.push(describe(&error)),
+        let name = result.file_name().unwrap_or_default().to_string_lossy();
+        let kept_from = contents.as_ref().and_then(|it| it.kept_from(&name));
+        match (Published::read(&result), kept_from) {
+            (Ok(published), None) => findings.look_at(&result, &published, can_run),
+            (Ok(published), Some(commit)) => {
+                findings.look_at_kept(&result, &published, can_run, commit);
+                findings.kept.insert(name.into_owned(), commit.to_owned());
+            }
+            (Err(error), _) => findings.broken.push(describe(&error)),
         }
     }
     if findings.commits.len() > 1 {
@@ -85,7 +98,11 @@ impl Findings {
     }
 
     /// The folder itself, or those in it. They have to be the ones that its contents list, if it has any.
-    fn results_in(&mut self, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    fn results_in(
+        &mut self,
+        folder: &Path,
+        contents: Option<&Contents>,
+    ) -> anyhow::Result<Vec<PathBuf>> {
         if Published::is_in(folder) {
             return Ok(vec![folder.to_owned()]);
         }
@@ -94,8 +111,7 @@ impl Findings {
         let found: BTreeSet<String> = nested
             .filter_map(|file| Some(file.iter().next()?.to_string_lossy().into_owned()))
             .collect();
-        if folder.join(contents::FILE).exists() {
-            let contents = Contents::read(folder)?;
+        if let Some(contents) = contents {
             for name in found.iter().filter(|name| !contents.has(name)) {
                 self.note(&folder.join(name), "is not listed in contents.toml");
             }
@@ -173,6 +189,25 @@ impl Findings {
         problems
             .iter()
             .for_each(|problem| self.note(folder, problem));
+    }
+
+    /// A kept result has the rules of any other, with the commit of its own edition.
+    fn look_at_kept(
+        &mut self,
+        folder: &Path,
+        published: &Published,
+        can_run: CommandCheck,
+        commit: &str,
+    ) {
+        let of_edition = std::mem::take(&mut self.commits);
+        self.look_at(folder, published, can_run);
+        let found = std::mem::replace(&mut self.commits, of_edition);
+        if let Some(other) = found.iter().find(|it| *it != commit) {
+            self.note(
+                folder,
+                format!("was measured at {other}, but contents.toml has `kept_from = \"{commit}\"`: correct or remove that line"),
+            );
+        }
     }
 
     fn look_at_build(&mut self, folder: &Path, machine: &Environment) {

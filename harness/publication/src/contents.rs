@@ -31,6 +31,8 @@ pub struct Listed {
     /// It belongs on another machine than the rest, and is measured only when it is asked for by name.
     #[serde(default)]
     pub elsewhere: bool,
+    /// The commit of the earlier edition that measured it. Such a result is held to that commit, and is measured only when it is asked for by name.
+    pub kept_from: Option<String>,
 }
 
 /// What the front page answers from.
@@ -97,7 +99,16 @@ impl Contents {
     }
 
     pub fn has(&self, name: &str) -> bool {
-        self.results.iter().any(|listed| listed.name == name)
+        self.listed(name).is_some()
+    }
+
+    /// The commit of the earlier edition from which this result is kept.
+    pub fn kept_from(&self, name: &str) -> Option<&str> {
+        self.listed(name)?.kept_from.as_deref()
+    }
+
+    fn listed(&self, name: &str) -> Option<&Listed> {
+        self.results.iter().find(|listed| listed.name == name)
     }
 
     pub fn exhibits(&self) -> impl Iterator<Item = &Exhibit> {
@@ -124,6 +135,11 @@ impl Contents {
         if let Some(name) = shown.find(|name| !self.has(name)) {
             return Err(format!(
                 "`{name}` is shown, and no [[result]] has this name"
+            ));
+        }
+        if let Some(name) = front.iter().find(|name| self.kept_from(name).is_some()) {
+            return Err(format!(
+                "`{name}` is on the front page, so it can't be kept from an earlier edition"
             ));
         }
         let mut keys = self.exhibits().flat_map(|exhibit| &exhibit.figures);

@@ -30,8 +30,8 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
     for listed in &contents.results {
         let words = words(listed, &out, can_run)
             .map_err(|why| usage(format!("{}: `{}`: {why}", file.display(), listed.command)))?;
-        if (arguments.only.is_empty() && !listed.elsewhere) || arguments.only.contains(&listed.name)
-        {
+        let is_usual = !listed.elsewhere && listed.kept_from.is_none();
+        if (arguments.only.is_empty() && is_usual) || arguments.only.contains(&listed.name) {
             commands.push((&listed.name, words));
         }
     }
@@ -48,7 +48,8 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
         expect_trust(&measured)?;
         kept::copy(&measured, &arguments.folder.join(name))?;
     }
-    let elsewhere = contents.results.iter().filter(|listed| listed.elsewhere);
+    let elsewhere = contents.results.iter();
+    let elsewhere = elsewhere.filter(|listed| listed.elsewhere && listed.kept_from.is_none());
     let elsewhere: Vec<&str> = elsewhere.map(|listed| &*listed.name).collect();
     if arguments.only.is_empty() && !elsewhere.is_empty() {
         progress.step(&format!(

@@ -36,10 +36,23 @@ pub fn section(site: &Site<'_>, exhibit: &Exhibit) -> anyhow::Result<Markup> {
         section id=(stem(&exhibit.title)) {
             h2 { (exhibit.title) }
             p.lead { (prose(&exhibit.text)) }
+            @for name in &exhibit.results { (age(site, name)) }
             (shown)
             @for name in &exhibit.results { (source(name, site.result(name))) }
         }
     })
+}
+
+/// The foot of each page names the commit and the machine of this edition, which a kept result does not share.
+fn age(site: &Site<'_>, name: &str) -> Markup {
+    html! {
+        @if let Some(commit) = site.contents.kept_from(name) {
+            p.note {
+                code { (name) } " is kept from an earlier edition. It was measured at " (commit) " on "
+                (site.result(name).machine().summary()) "."
+            }
+        }
+    }
 }
 
 fn plots(
