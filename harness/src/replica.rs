@@ -14,6 +14,7 @@ use synod_process::failure::{DiskFailed, usage};
 use synod_process::log;
 use synod_process::output::say;
 use synod_process::progress::counted;
+use synod_process::resident_program::ResidentProgram;
 
 use crate::cli::ReplicaArguments;
 
@@ -69,6 +70,7 @@ fn serve<M: StateMachine + Send + 'static>(
     runtime.block_on(async {
         // A signal that comes while the disk is read must end the replica gracefully as well.
         let stop = stop_requested(arguments.exit_with_parent)?;
+        let _resident = ResidentProgram::lock();
         let replica = Replica::open(config, machine).map_err(failed)?;
         log::announce(&format!("ready {replica}"));
         replica.run_until(stop).await.map_err(failed)

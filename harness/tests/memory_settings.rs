@@ -1,4 +1,4 @@
-//! The program starts itself again with settings for its memory, once.
+//! The program starts itself again with settings for its memory, once, and a replica keeps its code in memory.
 
 use std::process::Command;
 
@@ -40,4 +40,23 @@ fn it_can_be_started_through_the_dynamic_loader() {
     command.args([env!("CARGO_BIN_EXE_synod"), "--version"]);
     let output = command.output().expect("it starts");
     assert!(output.stdout.starts_with(b"synod"), "{output:?}");
+}
+
+/// Which of the two happens depends on who runs the test.
+#[test]
+fn all_code_of_a_replica_is_locked_in_memory_or_its_log_has_the_remedy() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let replica = files.start(1, true);
+    let path = format!("/proc/{}/smaps", replica.id().as_raw_nonzero());
+    let maps = std::fs::read_to_string(path).expect("it runs");
+    assert_eq!(replica.stop(), Some(0));
+    let (_, code) = maps.split_once(" r-xp ").expect("the program has code");
+    let field = |name: &str| code.lines().find_map(|line| line.strip_prefix(name));
+    let is_locked = field("VmFlags:").is_some_and(|flags| flags.contains(" lo "));
+    let log = std::fs::read_to_string(files.log(1)).expect("a log");
+    assert_ne!(is_locked, log.contains("`ulimit -l "), "{log}");
+    if is_locked {
+        assert_eq!(field("Rss:").map(str::trim), field("Size:").map(str::trim));
+    }
 }

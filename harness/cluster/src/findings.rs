@@ -14,8 +14,8 @@ const FREE_BYTES_WARN: u64 = 8 << 30;
 /// As early as a replica warns by itself.
 const CERTIFICATE_S_WARN: u64 = synod_node::certificate_watch::WARN_S;
 const NOFILE_WARN: u64 = 1_024;
-/// The log's buffers alone take the usual limit of 8 MiB, and newer kernels count the rings too.
-const MEMLOCK_BYTES_WARN: u64 = 16 << 20;
+/// The log's buffers alone take the usual limit of 8 MiB. The code of a replica has about 20 MiB, and is counted apart from them.
+const MEMLOCK_BYTES_WARN: u64 = 32 << 20;
 /// What the transport asks for.
 const SOCKET_BYTES_WARN: u64 = 4 << 20;
 const CLOCK_OFFSET_MS_WARN: f64 = 50.0;
@@ -181,7 +181,7 @@ impl<'a> Findings<'a> {
             let what = format!("{} KiB of locked memory at most", bytes >> 10);
             self.warn(
                 what,
-                "raise memlock in /etc/security/limits.conf: the buffers of io_uring may count against it",
+                "raise memlock in /etc/security/limits.conf: the code of a replica and the buffers of io_uring count against it",
             );
         }
         let buffers = [

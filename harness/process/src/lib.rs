@@ -35,6 +35,7 @@ pub mod ports;
 pub mod proc_fs;
 pub mod progress;
 pub mod random;
+pub mod resident_program;
 pub mod screen;
 pub mod supervisor;
 pub mod table;

@@ -162,6 +162,7 @@ fn run<F: clap::Args>(
     if cli.init {
         synod_storage::init(&config.storage).map_err(usage)?;
     }
+    let _resident = synod_process::resident_program::ResidentProgram::lock();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
