@@ -58,7 +58,7 @@ Examples:\n\
 \x20 synod publish site                           then open results/site/index.html\n\
 \x20 synod publish check                          does everything in results/published keep the rules?\n\
 \x20 synod publish check my-results/headline      does this one?\n\
-\x20 synod publish measure                        measure it all anew: two hours of a quiet machine\n\
+\x20 synod publish measure                        measure a new edition: two hours of a quiet machine\n\
 \x20 synod publish measure --only calibration,headline\n\
 \n\
 Run these from the top of a clone. After an interruption, `measure` goes on with what is missing. The rules are in\n\

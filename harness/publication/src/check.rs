@@ -16,7 +16,7 @@ use synod_records::run_folder::RunFolder;
 use synod_records::{file, names};
 
 use crate::contents::{self, Contents};
-use crate::kept::{SERIES, SERIES_SECONDS_MAX, files_below, kept_below};
+use crate::files::{SERIES, SERIES_SECONDS_MAX, files_below, published_below};
 use crate::privacy::{first_private, own_names};
 use crate::published::Published;
 
@@ -135,10 +135,10 @@ impl Findings {
     }
 
     fn look_at_files(&mut self, folder: &Path, names: &[String]) -> anyhow::Result<()> {
-        let kept = kept_below(folder)?;
+        let published = published_below(folder)?;
         let others = files_below(folder)?
             .into_iter()
-            .filter(|file| !kept.contains(file));
+            .filter(|file| !published.contains(file));
         if let [first, more @ ..] = &others.collect::<Vec<_>>()[..] {
             let more = counted(more.len() as u64, "other file");
             self.note(
@@ -146,7 +146,7 @@ impl Findings {
                 format!("is no data of a result, and neither are {more}"),
             );
         }
-        for path in kept.iter().map(|file| folder.join(file)) {
+        for path in published.iter().map(|file| folder.join(file)) {
             let bytes = file::read(&path)?.unwrap_or_default();
             if bytes.len() > FILE_BYTES_MAX {
                 self.note(&path, format!("has more than {FILE_BYTES_MAX} bytes"));
@@ -199,10 +199,11 @@ impl Findings {
         can_run: CommandCheck,
         commit: &str,
     ) {
-        let of_edition = std::mem::take(&mut self.commits);
-        self.look_at(folder, published, can_run);
-        let found = std::mem::replace(&mut self.commits, of_edition);
-        if let Some(other) = found.iter().find(|it| *it != commit) {
+        let mut its = Findings::default();
+        its.look_at(folder, published, can_run);
+        self.runs += its.runs;
+        self.broken.append(&mut its.broken);
+        if let Some(other) = its.commits.iter().find(|it| *it != commit) {
             self.note(
                 folder,
                 format!("was measured at {other}, but contents.toml has `kept_from = \"{commit}\"`: correct or remove that line"),
@@ -270,7 +271,7 @@ impl Findings {
             let name = spoiler.name();
             self.note(
                 path,
-                format!("{name} took {cores:.2} cores: remove the run, and measure again"),
+                format!("{name} took {cores:.2} cores: measure it again. Of a sweep, remove only this run; of anything else, its whole result"),
             );
         }
     }
@@ -311,7 +312,7 @@ fn repeats(collection: &Collection) -> anyhow::Result<Vec<String>> {
         .iter()
         .map(|loaded| loaded.cell.runs.len())
         .sum();
-    let files = kept_below(folder)?;
+    let files = published_below(folder)?;
     let begun = files
         .iter()
         .filter(|file| file.ends_with(names::CONFIGURATION));

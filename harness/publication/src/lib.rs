@@ -17,7 +17,7 @@ pub mod agreement;
 pub mod arguments;
 pub mod check;
 pub mod contents;
-mod kept;
+mod files;
 mod measure;
 mod privacy;
 pub mod published;

@@ -12,7 +12,7 @@ use synod_records::calibration::Calibration;
 use crate::arguments::MeasureArguments;
 use crate::check::{self, CommandCheck};
 use crate::contents::{self, Contents, Listed};
-use crate::kept;
+use crate::files;
 use crate::published::Published;
 
 pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Result<()> {
@@ -26,12 +26,14 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
     }
     // With logs and reports. Each build has its own, so that no result is continued by another one.
     let out = format!("results/measured-{}", Build::current().commit);
-    let mut commands = Vec::new();
+    let (mut commands, mut elsewhere) = (Vec::new(), Vec::new());
     for listed in &contents.results {
         let words = words(listed, &out, can_run)
             .map_err(|why| usage(format!("{}: `{}`: {why}", file.display(), listed.command)))?;
-        let is_usual = !listed.elsewhere && listed.kept_from.is_none();
-        if (arguments.only.is_empty() && is_usual) || arguments.only.contains(&listed.name) {
+        let is_due = arguments.only.is_empty() && listed.kept_from.is_none();
+        if is_due && listed.elsewhere {
+            elsewhere.push(&*listed.name);
+        } else if is_due || arguments.only.contains(&listed.name) {
             commands.push((&listed.name, words));
         }
     }
@@ -46,12 +48,9 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
         let measured = Path::new(&out).join(name);
         measure(words, &measured)?;
         expect_trust(&measured)?;
-        kept::copy(&measured, &arguments.folder.join(name))?;
+        files::copy(&measured, &arguments.folder.join(name))?;
     }
-    let elsewhere = contents.results.iter();
-    let elsewhere = elsewhere.filter(|listed| listed.elsewhere && listed.kept_from.is_none());
-    let elsewhere: Vec<&str> = elsewhere.map(|listed| &*listed.name).collect();
-    if arguments.only.is_empty() && !elsewhere.is_empty() {
+    if !elsewhere.is_empty() {
         progress.step(&format!(
             "\nleft for a second machine, with the same commit: synod publish measure --only {}",
             elsewhere.join(",")

@@ -15,7 +15,7 @@ use synod_records::names;
 
 use crate::arguments::SiteArguments;
 use crate::contents::{Contents, Page};
-use crate::kept;
+use crate::files;
 use crate::published::Published;
 
 const STYLE: &str = include_str!("site/site.css");
@@ -36,7 +36,7 @@ pub fn run(arguments: &SiteArguments) -> anyhow::Result<()> {
     for (listed, result) in site.contents.results.iter().zip(&site.results) {
         progress.step(&listed.name);
         let copy = out.join(DATA).join(&listed.name);
-        kept::copy(&site.folder.join(&listed.name), &copy)?;
+        files::copy(&site.folder.join(&listed.name), &copy)?;
         if let Published::Runs(_) = result {
             write_beside(&copy)?;
         }
@@ -100,7 +100,7 @@ impl<'a> Site<'a> {
             (body)
             footer.note {
                 "Replicas and clients shared one machine: " (machine.summary()) ". Commit " (machine.commit) ". "
-                code { "synod publish measure" } " measures it all anew."
+                code { "synod publish measure" } " measures it anew, apart from what is kept from an earlier edition."
             }
         };
         document(title, &framed)

@@ -9,7 +9,7 @@ use synod_process::output::write_whole;
 use synod_records::names;
 
 /// Everything that figures are made from. Logs and the files of single processes are full of the machine's paths, and pages are made again.
-const KEPT: [&str; 9] = [
+const PUBLISHED: [&str; 9] = [
     names::RESULT,
     names::CONFIGURATION,
     names::ENVIRONMENT,
@@ -50,12 +50,12 @@ pub fn files_below(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 /// Those of them that are published.
-pub fn kept_below(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub fn published_below(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = files_below(folder)?;
     // A calibration and a trend have the figures of their runs in their own file, and one of these runs has its server's port in its command.
     let is_summary = [names::CALIBRATION, names::TREND].map(|name| folder.join(name).exists());
     files.retain(|file| {
-        KEPT.iter().any(|name| file.ends_with(name))
+        PUBLISHED.iter().any(|name| file.ends_with(name))
             && !(is_summary.contains(&true) && file.starts_with(names::RUNS))
     });
     Ok(files)
@@ -63,10 +63,13 @@ pub fn kept_below(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 /// Makes `to` the published form of the result in `from`. Of what was there before, only files that this function writes are removed.
 pub fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
-    let mut files = kept_below(from)?;
+    let mut files = published_below(from)?;
     files.retain(|file| !is_long_series(&from.join(file)));
     if to.exists() {
-        for old in kept_below(to)?.iter().filter(|old| !files.contains(old)) {
+        for old in published_below(to)?
+            .iter()
+            .filter(|old| !files.contains(old))
+        {
             let path = to.join(old);
             std::fs::remove_file(&path)
                 .with_context(|| format!("{}: not removed", path.display()))?;
