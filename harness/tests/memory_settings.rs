@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use synod_process::memory_settings::KEEP;
+use synod_transport::metrics::{PROCESS_MAJOR_FAULTS, PROCESS_MINOR_FAULTS};
 
 use crate::common::{Files, directory};
 
@@ -40,6 +41,29 @@ fn it_can_be_started_through_the_dynamic_loader() {
     command.args([env!("CARGO_BIN_EXE_synod"), "--version"]);
     let output = command.output().expect("it starts");
     assert!(output.stdout.starts_with(b"synod"), "{output:?}");
+}
+
+#[test]
+fn a_replica_reports_the_page_faults_that_the_kernel_has_counted() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let replica = files.start(1, true);
+    let path = format!("/proc/{}/stat", replica.id().as_raw_nonzero());
+    // The fields are counted after the name of the program.
+    for (metric, field) in [(PROCESS_MINOR_FAULTS, 7), (PROCESS_MAJOR_FAULTS, 9)] {
+        let counted = || {
+            let stat = std::fs::read_to_string(&path).expect("it runs");
+            stat.rsplit_once(") ")?
+                .1
+                .split(' ')
+                .nth(field)?
+                .parse()
+                .ok()
+        };
+        let found: [Option<u64>; 3] = [counted(), files.counter(1, metric), counted()];
+        assert!(found[0].is_some() && found.is_sorted(), "{found:?}");
+    }
+    assert_eq!(replica.stop(), Some(0));
 }
 
 /// Which of the two happens depends on who runs the test.

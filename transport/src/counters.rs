@@ -1,8 +1,9 @@
 //! The counters of the transport. Everything that is dropped or exceeds a limit is counted here.
 
+use std::ffi::c_long;
 use std::sync::Arc;
 
-use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::resource::{Usage, UsageWho, getrusage};
 use synod_engine::metrics::{Metric, Report};
 use synod_engine::wire::Lane;
 
@@ -219,16 +220,13 @@ fn process_cpu_us() -> u64 {
 
 /// What the kernel does not tell is 0.
 fn report_process(report: &mut Report<'_>) {
-    let (sleeps, faults) = getrusage(UsageWho::RUSAGE_SELF).map_or((0, 0), |usage| {
-        (
-            usage.voluntary_context_switches(),
-            usage.major_page_faults(),
-        )
-    });
+    let usage = getrusage(UsageWho::RUSAGE_SELF).ok();
+    let count = |of: fn(&Usage) -> c_long| usage.as_ref().map_or(0, of).try_into().unwrap_or(0);
+    let sleeps = count(Usage::voluntary_context_switches);
+    let major_faults = count(Usage::major_page_faults);
+    let minor_faults = count(Usage::minor_page_faults);
     report(metrics::PROCESS_CPU_US, process_cpu_us());
-    report(metrics::PROCESS_SLEEPS, sleeps.try_into().unwrap_or(0));
-    report(
-        metrics::PROCESS_MAJOR_FAULTS,
-        faults.try_into().unwrap_or(0),
-    );
+    report(metrics::PROCESS_SLEEPS, sleeps);
+    report(metrics::PROCESS_MAJOR_FAULTS, major_faults);
+    report(metrics::PROCESS_MINOR_FAULTS, minor_faults);
 }

@@ -148,4 +148,6 @@ synod_engine::define_metrics! {
     PROCESS_SLEEPS: Counter, Times;
     /// Times that a thread of the process waited for a disk, because a page of its program or its memory had been dropped or swapped out.
     PROCESS_MAJOR_FAULTS: Counter, Times;
+    /// Times that a thread of the process touched a page that the kernel had to provide first, without a disk.
+    PROCESS_MINOR_FAULTS: Counter, Times;
 }
