@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::common::{Finished, SMALL_FILES, directory, one_at_a_time, run, synod};
+use crate::common::{Files, Finished, SMALL_FILES, directory, one_at_a_time, run, synod};
 use rustix::process::{Pid, Signal, kill_process};
 use synod_records::timeline::Timeline;
 
@@ -135,4 +135,33 @@ fn several_load_processes_share_the_clients_and_give_one_result() {
     let parts = ["test/load-1", "test/load-2", "test/load-3"].map(acknowledged);
     assert!(parts.iter().all(|count| *count > 0), "{parts:?}");
     assert_eq!(parts.iter().sum::<u64>(), acknowledged("test"));
+}
+
+/// The run then looks at all processes of the machine. If it is not told, it does so within the window.
+#[test]
+fn a_load_without_a_warm_up_announces_its_window_too() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let replica = files.start(1, true);
+    let target = files.client_toml().replace("deadline_ms = 20000\n", "");
+    let load = format!(
+        "state_machine = \"kv\"\nclients = 1\npayload_bytes = 64\nwarmup_s = 0\nseconds = 1\nseed = 1\ndeadline_ms = 20000\nout = {:?}\n\
+         [load]\nkind = \"open\"\nrate = 100\nclients = 1\n[target.cluster]\n{}",
+        directory.path(),
+        target.replace('[', "[target.cluster.")
+    );
+    let config = directory.path().join("load.toml");
+    std::fs::write(&config, load).expect("written");
+    let mut command = synod();
+    command.args(["load-process", "--config"]).arg(&config);
+    let output = command.output().expect("it starts");
+    let events = String::from_utf8_lossy(&output.stdout);
+    let names = events.lines().filter_map(|line| line.split('"').nth(3));
+    let first = Vec::from_iter(names.take(3));
+    assert_eq!(
+        first,
+        ["connected", "window_near", "window_start"],
+        "{output:?}"
+    );
+    assert_eq!(replica.stop(), Some(0));
 }

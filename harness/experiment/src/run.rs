@@ -10,10 +10,12 @@ pub mod table;
 pub mod witness;
 
 use std::cell::RefCell;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use synod_engine::ids::ReplicaId;
 use synod_load::punctuality::monotonic_ns;
 use synod_process::failure::{DiskFailed, describe};
 use synod_process::interrupt;
@@ -31,7 +33,7 @@ use synod_records::timeline::Timeline;
 
 use crate::cluster::conclusion::Conclusion;
 use crate::cluster::counters::{WindowCounters, WindowMetrics};
-use crate::cluster::{Cluster, LoadProcess};
+use crate::cluster::{Cluster, LoadProcess, Position};
 use crate::deployment::Deployment;
 use crate::experiment::Plan;
 use crate::injection::Injector;
@@ -176,9 +178,9 @@ impl Window {
             None => Some(Witness::start().context("no thread beside the load")?),
             Some(_) => None,
         };
+        let mut watch = Watch::prepare(watched_directories(cluster));
         let mut load = cluster.start_load(progress)?;
         let reports = RefCell::default();
-        let mut watch = None;
         let measured = run_window(cluster, links, &mut load, &reports, &mut watch, progress).await;
         let disk_failed = measured
             .as_ref()
@@ -207,7 +209,7 @@ impl Window {
             // They are of a clock that means nothing to a reader.
             generator.pauses.clear();
         }
-        let minutes = watch.map_or_else(Vec::new, |watch: Watch| watch.finish(&load.minutes));
+        let minutes = watch.finish(&load.minutes);
         Ok(Window {
             load,
             minutes,
@@ -224,26 +226,19 @@ async fn run_window(
     links: &mut Links,
     load: &mut LoadProcess,
     reports: &RefCell<Vec<FaultReport>>,
-    watch: &mut Option<Watch>,
+    watch: &mut Watch,
     progress: &Arc<Progress>,
 ) -> anyhow::Result<WindowMetrics> {
-    let (plan, layout) = (cluster.plan, cluster.layout);
-    let watching = load.can_stop();
-    // Other machines are not seen from here.
-    let directories = match plan.inventory {
-        // Whoever asks a disk whose power is failing waits for it, and it for us.
-        None if plan.loses_power() => power::contents(layout),
-        None => layout.replica_directories(),
-        Some(_) => Vec::new(),
-    };
-    let start_watch = Watch::prepare(directories);
-    unless_ended(load.window_start(), cluster, watching).await?;
+    let plan = cluster.plan;
+    unless_ended(load, Position::Near, cluster).await?;
+    // This looks at every process of the machine, which takes a core for milliseconds and would show in the tail of a short window.
+    let began = plan.inventory.is_none().then(MachineTime::now).flatten();
+    unless_ended(load, Position::Within, cluster).await?;
     progress.begin_window();
     let (start, start_ns) = (tokio::time::Instant::now(), monotonic_ns());
-    *watch = Some(start_watch());
+    watch.start();
     let mut counters = WindowCounters::default();
     counters.begin(&cluster.statuses(&cluster.ids()).await?);
-    let began = MachineTime::now().filter(|_| plan.inventory.is_none());
     let injector = Injector {
         start,
         seed: plan.seed,
@@ -253,7 +248,7 @@ async fn run_window(
     };
     let injected = injector.inject(&plan.faults, cluster, links, Some(&mut counters));
     injected.await?;
-    unless_ended(load.window_end(), cluster, watching).await?;
+    unless_ended(load, Position::After, cluster).await?;
     let window_ns = start_ns..monotonic_ns();
     let cores = began.and_then(|began| Some(MachineTime::now()?.since(&began)));
     cluster.check().await?;
@@ -264,12 +259,24 @@ async fn run_window(
     })
 }
 
-/// Waits for `milestone`, and no longer if a replica ends meanwhile that nobody killed.
+fn watched_directories(cluster: &Cluster<'_>) -> Vec<(ReplicaId, PathBuf)> {
+    match cluster.plan.inventory {
+        // Whoever asks a disk whose power is failing waits for it, and it for us.
+        None if cluster.plan.loses_power() => power::contents(cluster.layout),
+        None => cluster.layout.replica_directories(),
+        // Other machines are not seen from here.
+        Some(_) => Vec::new(),
+    }
+}
+
+/// Waits until the load is at `position`, and no longer if a replica ends meanwhile that nobody killed.
 async fn unless_ended(
-    milestone: impl Future<Output = anyhow::Result<()>>,
+    load: &mut LoadProcess,
+    position: Position,
     cluster: &mut Cluster<'_>,
-    watching: bool,
 ) -> anyhow::Result<()> {
+    let watching = load.can_stop();
+    let milestone = load.reach(position);
     tokio::pin!(milestone);
     loop {
         tokio::select! {

@@ -56,6 +56,9 @@ pub use client_loop::ClientEnd;
 pub use reads::QueryTotals;
 pub use synod_records::verdict::ClientAccount;
 
+/// How long before its window a load announces it. In that time, the run can look at some thousand processes.
+const WINDOW_NOTICE: Duration = Duration::from_millis(100);
+
 /// What all clients of the process share. One thread, so no locks.
 pub struct Shared {
     origin: Instant,
@@ -138,14 +141,7 @@ async fn load(file: LoadFile, mut coordinator: Option<Coordinator>) -> anyhow::R
         preload::forget_history(&file).await?;
     }
     let clients = connect::all(&file, indices).await?;
-    tell(&Event::Connected)?;
-    let origin = match &mut coordinator {
-        Some(coordinator) => coordinator.start().await?,
-        None => Instant::now(),
-    };
-    let shared = Rc::new(Shared::new(origin, file.warmup_s, file.seconds)?);
-    // A start that is agreed on is a little ahead, so that what has to be prepared delays no command.
-    tokio::time::sleep_until(origin.into()).await;
+    let shared = begin(coordinator.as_mut(), file.warmup_s, file.seconds).await?;
     if let Some(surge) = file.surge {
         shared.recorder.borrow_mut().watch(surge);
     }
@@ -167,6 +163,33 @@ async fn load(file: LoadFile, mut coordinator: Option<Coordinator>) -> anyhow::R
         result.read_back = Some(read_back.context("what was written cannot be read back")?);
     }
     tell(&Event::Result(Box::new(result)))
+}
+
+/// Says that the clients are connected, and returns when their first commands are due. It needs a `LocalSet`.
+pub async fn begin(
+    coordinator: Option<&mut Coordinator>,
+    warmup_s: u32,
+    seconds: u32,
+) -> anyhow::Result<Rc<Shared>> {
+    tell(&Event::Connected)?;
+    // The start is a little ahead, so that what has to be prepared delays no command.
+    let origin = match coordinator {
+        Some(coordinator) => coordinator.start().await?,
+        None => Instant::now() + WINDOW_NOTICE,
+    };
+    let shared = Rc::new(Shared::new(origin, warmup_s, seconds)?);
+    let window_start = origin + Duration::from_nanos(shared.window_start_ns);
+    let announcement = async move {
+        tokio::time::sleep_until((window_start - WINDOW_NOTICE).into()).await;
+        // If nobody listens, the next event ends the load.
+        let _ = tell(&Event::WindowNear);
+    };
+    match warmup_s {
+        0 => announcement.await,
+        _ => drop(tokio::task::spawn_local(announcement)),
+    }
+    tokio::time::sleep_until(origin.into()).await;
+    Ok(shared)
 }
 
 /// Takes running clients through the window, reports progress, writes the files, and adds the totals up.

@@ -17,6 +17,8 @@ pub enum Event {
     Clock {
         now_ns: u64,
     },
+    /// The measured window begins in a moment. What the run does now delays no command of that window.
+    WindowNear,
     /// The measured window begins.
     WindowStart,
     /// Once per second of the load.

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use futures_util::stream::FuturesUnordered;
@@ -10,7 +10,7 @@ use synod_engine::random::SplitMix64;
 use synod_load::coordinator::Coordinator;
 use synod_load::keys::KEYS_MAX;
 use synod_load::schedule::Schedule;
-use synod_load::{Shared, play, run_window, tell};
+use synod_load::{begin, play, run_window, tell};
 use synod_node::choices::MachineChoice;
 use synod_process::failure::usage;
 use synod_process::parent;
@@ -132,14 +132,7 @@ async fn load<T: Target>(arguments: &LoadArguments) -> anyhow::Result<()> {
         let filled = first.target.fill(KEYS_MAX, value).await;
         filled.context("the keys to read cannot be written")?;
     }
-    tell(&Event::Connected)?;
-    let origin = match &mut coordinator {
-        Some(coordinator) => coordinator.start().await?,
-        None => Instant::now(),
-    };
-    let shared = Rc::new(Shared::new(origin, arguments.warmup, arguments.seconds)?);
-    // A start that is agreed on is a little ahead, so that what has to be prepared delays no command.
-    tokio::time::sleep_until(origin.into()).await;
+    let shared = begin(coordinator.as_mut(), arguments.warmup, arguments.seconds).await?;
     if arguments.reads.is_some() {
         shared.recorder.borrow_mut().tell_reads_apart();
     }

@@ -11,13 +11,38 @@ use tokio::task::JoinHandle;
 
 use crate::process::Process;
 
-/// The start and the end of the window, and the result: each comes once.
-pub const MILESTONES: usize = 3;
+/// The announcement, the start and the end of the window, and the result: each comes once.
+pub const MILESTONES: usize = 4;
 /// How long the process may take to end by itself after its result.
 const EXIT_MAX: Duration = Duration::from_secs(5);
 
+/// Where a load is in relation to its measured window. A load that is stopped early skips some of these.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Position {
+    #[default]
+    Before,
+    Near,
+    Within,
+    After,
+}
+
+impl Position {
+    /// The position of which an event tells.
+    pub fn of(event: &Event) -> Option<Position> {
+        match event {
+            Event::WindowNear => Some(Position::Near),
+            Event::WindowStart => Some(Position::Within),
+            Event::WindowEnd => Some(Position::After),
+            Event::Connected | Event::Clock { .. } | Event::Progress { .. } | Event::Result(_) => {
+                None
+            }
+        }
+    }
+}
+
 pub struct LoadProcess {
     milestones: mpsc::Receiver<Event>,
+    position: Position,
     /// Follows the process to its end; the error says why it ended early.
     /// Gone once its end was reported.
     follower: Option<JoinHandle<anyhow::Result<()>>>,
@@ -31,6 +56,7 @@ impl LoadProcess {
         let (sender, milestones) = mpsc::channel(MILESTONES);
         LoadProcess {
             milestones,
+            position: Position::Before,
             follower: Some(tokio::spawn(follow(process, sender, progress))),
             stop: None,
         }
@@ -44,6 +70,7 @@ impl LoadProcess {
     ) -> LoadProcess {
         LoadProcess {
             milestones,
+            position: Position::Before,
             follower: Some(follower),
             stop: Some(stop),
         }
@@ -65,20 +92,13 @@ impl LoadProcess {
         self.result().await.map(Some)
     }
 
-    pub async fn window_start(&mut self) -> anyhow::Result<()> {
-        loop {
-            if let Event::WindowStart = self.next().await? {
-                return Ok(());
-            }
+    /// Waits until the load is at this position, or beyond it.
+    pub async fn reach(&mut self, position: Position) -> anyhow::Result<()> {
+        while self.position < position {
+            let told = Position::of(&self.next().await?);
+            self.position = self.position.max(told.unwrap_or_default());
         }
-    }
-
-    pub async fn window_end(&mut self) -> anyhow::Result<()> {
-        loop {
-            if let Event::WindowEnd = self.next().await? {
-                return Ok(());
-            }
-        }
+        Ok(())
     }
 
     pub async fn result(&mut self) -> anyhow::Result<LoadResult> {
@@ -127,7 +147,7 @@ async fn follow(
             // Whoever has the result kills the process, and an instrumented one writes its counters only as it ends.
             let _ = tokio::time::timeout(EXIT_MAX, process.reap()).await;
         }
-        let is_milestone = last || matches!(event, Event::WindowStart | Event::WindowEnd);
+        let is_milestone = last || Position::of(&event).is_some();
         if (is_milestone && milestones.send(event).await.is_err()) || last {
             break;
         }
@@ -140,7 +160,7 @@ pub fn show(event: &Event, progress: &Progress) {
     match event {
         Event::Connected => progress.step("the clients are connected, warming up"),
         Event::WindowStart => progress.step("measuring"),
-        Event::WindowEnd | Event::Result(_) | Event::Clock { .. } => {}
+        Event::WindowNear | Event::WindowEnd | Event::Result(_) | Event::Clock { .. } => {}
         Event::Progress {
             phase,
             second,
@@ -169,21 +189,39 @@ mod tests {
     use super::*;
     use crate::process::Launch;
 
-    #[tokio::test]
-    async fn a_load_ends_by_itself_after_its_result() {
-        let folder = tempfile::tempdir().unwrap();
+    /// A load that prints these events and a result, and makes the file `ended` a little later.
+    fn printing(folder: &std::path::Path, mut events: Vec<Event>) -> LoadProcess {
         let result = publish::result(&Recorder::new(0, 1_000_000_000).unwrap(), 0, Vec::new());
-        let line = serde_json::to_string(&Event::Result(Box::new(result))).unwrap();
+        events.push(Event::Result(Box::new(result)));
+        let lines = events.iter().map(|it| serde_json::to_string(it).unwrap());
+        let lines = Vec::from_iter(lines).join("\n");
         let process = Process::launch(Launch {
             program: "sh".as_ref(),
             name: "the load",
-            arguments: &["-c", r#"echo "$0"; sleep 0.1; touch ended"#, &line].map(str::to_owned),
-            directory: Some(folder.path()),
-            log: &folder.path().join("log"),
+            arguments: &["-c", r#"echo "$0"; sleep 0.1; touch ended"#, &lines].map(str::to_owned),
+            directory: Some(folder),
+            log: &folder.join("log"),
             logs_stdout: false,
         });
-        let mut load = LoadProcess::follow(process.unwrap(), Arc::new(Progress::new()));
-        load.result().await.unwrap();
+        LoadProcess::follow(process.unwrap(), Arc::new(Progress::new()))
+    }
+
+    #[tokio::test]
+    async fn a_load_ends_by_itself_after_its_result() {
+        let folder = tempfile::tempdir().unwrap();
+        printing(folder.path(), Vec::new()).result().await.unwrap();
         assert!(folder.path().join("ended").exists());
+    }
+
+    /// That is what a load says that is stopped during its warm-up.
+    #[tokio::test]
+    async fn a_window_that_is_announced_late_is_not_waited_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let events = vec![Event::WindowStart, Event::WindowEnd, Event::WindowNear];
+        let mut load = printing(folder.path(), events);
+        for position in [Position::Near, Position::Within, Position::After] {
+            load.reach(position).await.unwrap();
+        }
+        load.result().await.unwrap();
     }
 }

@@ -13,7 +13,7 @@ use synod_records::names;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinSet;
 
-use super::load_process::{LoadProcess, MILESTONES, show};
+use super::load_process::{LoadProcess, MILESTONES, Position, show};
 use super::merge::{PartFiles, merge};
 use crate::process::Process;
 
@@ -141,8 +141,8 @@ struct Parts {
     states: Vec<State>,
     milestones: Sender<Event>,
     progress: Arc<Progress>,
-    window_started: bool,
-    window_ended: bool,
+    /// What the run has been told.
+    announced: Position,
     /// Why the load ends early.
     incomplete: Option<String>,
     /// Dropping it kills the processes.
@@ -151,8 +151,7 @@ struct Parts {
 
 #[derive(Default)]
 struct State {
-    in_window: bool,
-    behind_window: bool,
+    position: Position,
     /// The last second that it reported, with what was acknowledged and outstanding.
     second: Option<(u64, u64, u64)>,
     result: Option<Box<LoadResult>>,
@@ -182,8 +181,7 @@ impl Parts {
             states,
             milestones,
             progress,
-            window_started: false,
-            window_ended: false,
+            announced: Position::Before,
             incomplete: None,
             _tasks: tasks,
         }
@@ -219,8 +217,9 @@ impl Parts {
     fn handle(&mut self, index: usize, event: anyhow::Result<Event>) {
         let state = &mut self.states[index];
         match event {
-            Ok(Event::WindowStart) => state.in_window = true,
-            Ok(Event::WindowEnd) => state.behind_window = true,
+            Ok(event @ (Event::WindowNear | Event::WindowStart | Event::WindowEnd)) => {
+                state.position = state.position.max(Position::of(&event).unwrap_or_default());
+            }
             Ok(Event::Progress {
                 phase,
                 second,
@@ -243,18 +242,12 @@ impl Parts {
 
     /// A milestone is reached when every part that is there has reached it.
     fn announce_milestones(&mut self, all: bool) {
-        let reached =
-            |of: fn(&State) -> bool| self.states.iter().all(|state| state.lost || of(state));
-        let (started, ended) = (
-            all || reached(|state| state.in_window),
-            all || reached(|state| state.behind_window),
-        );
-        for (now, reported, event) in [
-            (started, &mut self.window_started, Event::WindowStart),
-            (ended, &mut self.window_ended, Event::WindowEnd),
-        ] {
-            if now && !*reported {
-                *reported = true;
+        let present = self.states.iter().filter(|state| !all && !state.lost);
+        let last = present.map(|state| state.position).min();
+        for event in [Event::WindowNear, Event::WindowStart, Event::WindowEnd] {
+            let position = Position::of(&event).unwrap_or_default();
+            if self.announced < position && last.is_none_or(|last| position <= last) {
+                self.announced = position;
                 show(&event, &self.progress);
                 // Nobody listens any more if the run was given up.
                 let _ = self.milestones.try_send(event);

@@ -60,7 +60,7 @@ pub async fn play(
                     .await?;
             }
             Event::Result(load) => result = Some(*load),
-            Event::WindowStart | Event::Progress { .. } | Event::WindowEnd => {}
+            Event::WindowNear | Event::WindowStart | Event::Progress { .. } | Event::WindowEnd => {}
         }
     }
     progress.clear();

@@ -26,27 +26,39 @@ type ProcessIds = BTreeMap<u32, Option<u32>>;
 
 /// Looks at the replicas from outside, so that it goes on whatever is done to them. Ends when it is dropped.
 pub struct Watch {
-    task: JoinHandle<()>,
+    directories: Vec<(ReplicaId, PathBuf)>,
+    ids: ProcessIds,
+    task: Option<JoinHandle<()>>,
     samples: Arc<Mutex<Samples>>,
 }
 
 impl Watch {
-    /// Finds the processes, which takes a core for milliseconds and would show in the tail of a short run. The first minute begins when
-    /// the returned function is called.
-    pub fn prepare(directories: Vec<(ReplicaId, PathBuf)>) -> impl FnOnce() -> Watch {
+    /// Finds the processes. That takes a core for milliseconds, so it is done before there is a load.
+    pub fn prepare(directories: Vec<(ReplicaId, PathBuf)>) -> Watch {
         let mut ids = ProcessIds::new();
         for (id, directory) in &directories {
             look(*id, directory, &mut ids);
         }
-        || {
-            let samples = Arc::new(Mutex::new(Samples::new()));
-            let task = tokio::spawn(follow(directories, ids, Arc::clone(&samples)));
-            Watch { task, samples }
+        Watch {
+            directories,
+            ids,
+            task: None,
+            samples: Arc::default(),
         }
     }
 
-    /// The minutes of `load` with what the replicas took meanwhile.
+    /// The first minute begins.
+    pub fn start(&mut self) {
+        let (directories, ids) = (self.directories.clone(), self.ids.clone());
+        let following = follow(directories, ids, Arc::clone(&self.samples));
+        self.task = Some(tokio::spawn(following));
+    }
+
+    /// The minutes of `load` with what the replicas took meanwhile. There are none unless it was started.
     pub fn finish(self, load: &[LoadMinute]) -> Vec<Minute> {
+        if self.task.is_none() {
+            return Vec::new();
+        }
         let samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         let minutes = load.iter().enumerate().map(|(minute, load)| Minute {
             load: *load,
@@ -60,7 +72,9 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.task.abort();
+        if let Some(task) = &self.task {
+            task.abort();
+        }
     }
 }
 
