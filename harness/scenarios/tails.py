@@ -1,5 +1,6 @@
 """The rows of targets.py about the tails of an open loop, and what the disk alone does to them."""
 
+import csv
 import functools
 import os
 import pathlib
@@ -80,6 +81,12 @@ def steady_lingering(runs):
     return steady(runs, ["--linger", 1000])
 
 
+def longest_of_intervals_ms(runs, result):
+    """The longest latency in each 100 ms of a run."""
+    with open(runs.arguments.out / "runs" / result["name"] / "timeline.csv") as timeline:
+        return [float(row["max_us"]) / 1000 for row in csv.DictReader(timeline) if row["max_us"]]
+
+
 def beginning(runs):
     """Spikes of the first ten seconds, also with fewer syncs, with only the log files that a new replica has, and without a cluster."""
     rate, times = peak(runs) // 2, {"seconds": 10, "warmup": 0}
@@ -89,14 +96,37 @@ def beginning(runs):
         lingered.append(runs.run(["--rate", rate, "--linger", 1000], **times))
         unprepared.append(runs.run(["--rate", rate, "--segment-mib", 64], **times))
         alone.append(disk_alone(runs, rate, 10))
+    intervals = [longest_of_intervals_ms(runs, result) for result in usual]
     return {
         "commands/s": {"value": rate},
         "p99.9 / p50": at_most(5, median(usual, spread)),
         "longest, ms": at_most(10, median(usual, longest_ms)),
+        "longest of the first 100 ms": summary(longest[0] for longest in intervals),
+        "longest of a usual 100 ms": summary(statistics.median(longest) for longest in intervals),
         **tails("--linger 1000", lingered),
         **tails("no files prepared", unprepared),
         **tails("the disk alone", alone),
     }
+
+
+def allocator(runs):
+    """What it costs to return free memory to the kernel, as replicas did before docs/decisions/88-our-own-spikes.md."""
+
+    def run(delay_ms):
+        runs.prefix = ["env", f"MIMALLOC_PURGE_DELAY={delay_ms}"] if delay_ms else []
+        result = runs.run(["--outstanding", 16384], seconds=20, warmup=3)
+        runs.prefix = []
+        return result
+
+    figures = {
+        "page faults": lambda result: result["replica_counters"]["process_minor_faults"],
+        "p99.9 / p50": spread,
+        "longest, ms": longest_ms,
+        "largest replica, MiB": lambda result: max(replica["memory_bytes"] for replica in result["minutes"][0]["replicas"]) / 2**20,
+    }
+    ways = {"kept": None, "returned every 10 s": 10_000}
+    found = runs.in_turns([functools.partial(run, delay_ms) for delay_ms in ways.values()])
+    return {f"{way}: {name}": summary(map(figure, results)) for way, results in zip(ways, found) for name, figure in figures.items()}
 
 
 def rates(runs):

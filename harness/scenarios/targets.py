@@ -33,7 +33,7 @@ from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients
 from paths import paths, random_paths
 from reference import clients_reference, link_reference
 from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, host_stalls, median, own_connections, p50, p99, ratios, slot_cpu, summary, tail, throughput
-from tails import beginning, freed_memory, lingering, peak, rates, steady, steady_lingering
+from tails import allocator, beginning, freed_memory, lingering, peak, rates, steady, steady_lingering
 from uneven import far_failover, full_interfaces, hard_paths, narrow_clients, partial_failures, second_interface, uneven
 
 # The rows of `--only link`.
@@ -321,6 +321,7 @@ ROWS = [
     ("steady", "loopback, ten minutes at half the peak", 13, steady),
     ("steady-linger", "loopback, the same with --linger 1000", 13, steady_lingering),
     ("beginning", "loopback, the first ten seconds at half the peak", 6, beginning),
+    ("allocator", "loopback, free memory is kept, or returned", 5, allocator),
     ("freed-memory", "loopback, a program that has 3 GiB of memory ends", 13, freed_memory),
     ("kills", "loopback, SIGKILL of the leader, default timers", 3, kills),
     ("kills-at-peak", "loopback, the same with 16,384 outstanding", 3, lambda runs: kills(runs, ("--outstanding", 16384))),

@@ -4,8 +4,9 @@
 //! That is twenty times as slow as its other way if the destination lies up to 64 bytes behind the source within their pages
 //! (<https://sourceware.org/bugzilla/show_bug.cgi?id=30994>). So it is whenever a buffer's contents are copied behind the header of a packet.
 //!
-//! **Free memory.** Once a second, mimalloc would return to the kernel whatever is free at that moment. Under load that is the memory of
-//! the next values, and each of its pages then costs a fault.
+//! **Free memory.** From time to time, mimalloc would return to the kernel whatever is free at that moment. It does so in the thread that
+//! happens to free something, which is the event loop, and without a limit on the time. Under load it returns the memory of the next values,
+//! and each of its pages then costs a fault. So we keep it (docs/decisions/88-our-own-spikes.md).
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -20,8 +21,8 @@ use crate::proc_fs::value;
 /// a program with capabilities, which would otherwise start for ever.
 pub const KEEP: (&str, &str) = ("SYNOD_KEEP_MEMORY_SETTINGS", "1");
 
-/// The variable that says how often free memory is returned, and our milliseconds.
-const PURGE_DELAY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "10000");
+/// The variable that says how often free memory is returned, and its value for never.
+const PURGE_DELAY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 
 const TUNABLES: &str = "GLIBC_TUNABLES";
 /// The length from which on the instruction is used.

@@ -41,7 +41,7 @@ impl ResidentProgram {
 }
 
 /// The addresses of a line of [`MAPS`], if it maps a file that can be read and not changed. Nothing else is locked: the heap is mostly
-/// reserved and not used, and the allocator could not return locked memory.
+/// reserved and not used.
 fn part_of_program(line: &str) -> Option<Range<usize>> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let [
