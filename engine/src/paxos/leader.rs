@@ -267,6 +267,14 @@ impl Leader {
         pace.map_or(bytes, |pace| bytes.min(pace.batch_bytes.max(1)))
     }
 
+    /// The length at which a heavy burst is divided. Batches that linger are not: each part would wait by itself, and a queue would form.
+    pub fn part_bytes(&self, config: &Config) -> usize {
+        match config.timers.linger_ns {
+            0 => self.gathering.part_bytes(),
+            _ => config.limits.batch_bytes_max,
+        }
+    }
+
     /// How many bytes of admitted requests should wait at most.
     pub fn intake_bytes(&self, config: &Config) -> usize {
         let intake_bytes_max = config.limits.intake_bytes_max;

@@ -264,7 +264,7 @@ impl Replica {
                 return;
             }
             self.batcher.aim_at(leader.batch_bytes(&self.config));
-            self.batcher.divide_at(leader.gathering.part_bytes());
+            self.batcher.divide_at(leader.part_bytes(&self.config));
             if self.batcher.bytes() > 0 && !leader.lets_go(now, &self.batcher, &self.config) {
                 return;
             }

@@ -1,5 +1,6 @@
 //! Batches that wait for the rest of a burst of requests.
 
+use synod_engine::config::Config;
 use synod_engine::ids::{Ballot, SessionId};
 use synod_engine::metrics;
 use synod_engine::paxos::persist::value_bytes;
@@ -25,7 +26,10 @@ struct Load {
 impl Load {
     /// After many rounds in which four clients have each sent so many bytes.
     fn steady(bytes: usize, took_ns: u64) -> Load {
-        let mut config = config(3);
+        Load::steady_with(config(3), bytes, took_ns)
+    }
+
+    fn steady_with(mut config: Config, bytes: usize, took_ns: u64) -> Load {
         // The followers send no heartbeats.
         config.timers.election_timeout_ns = 60_000 * MS;
         let (one, own) = One::established(config);
@@ -180,6 +184,18 @@ fn a_heavy_burst_leaves_at_once_in_long_parts_and_in_four_at_most() {
         }
         assert_eq!(load.burst(clients, HEAVY_BYTES), parts);
     }
+}
+
+/// Only one part would leave each time, and the others would wait.
+#[test]
+fn a_heavy_burst_is_not_divided_if_batches_linger() {
+    let mut config = config(3);
+    config.timers.linger_ns = 300 * US;
+    let mut load = Load::steady_with(config, 10, 400 * US);
+    for _ in 0..100 {
+        load.burst(8, HEAVY_BYTES);
+    }
+    assert_eq!(load.burst(8, HEAVY_BYTES), [8]);
 }
 
 #[test]
