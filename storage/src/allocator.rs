@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use synod_engine::ids::{ClusterId, ReplicaId};
 
 use crate::buffer::{AlignedBuffer, HUGE_PAGE_BYTES};
-use crate::disk::{Disk, OpenMode};
+use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX};
 use crate::format::{PAGE, SegmentHeader, SegmentIdentity, Sequence};
 use crate::operator_log::OperatorLog;
 use crate::retries::{Retries, is_full, is_passing};
@@ -416,12 +416,15 @@ impl<D: Disk> SegmentAllocator<D> {
             self.disk
                 .write_at(&file, at, &zeros.as_ref()[..bytes as usize])?;
             at += bytes;
+            if at.is_multiple_of(UNSYNCED_BYTES_MAX) {
+                self.disk.sync(&file)?;
+            }
             if self.throttled && written() > before {
                 std::thread::sleep((REST_FACTOR * started.elapsed()).min(REST_MAX));
             }
             before = written();
         }
-        // They become durable with the header, before the file is renamed.
+        // The last ones become durable with the header, before the file is renamed.
         Ok((file, Origin::Filled))
     }
 }
@@ -433,56 +436,4 @@ fn zeros() -> io::Result<AlignedBuffer> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::disk::RealDisk;
-
-    const SEGMENT_BYTES: u64 = 1 << 20;
-
-    #[test]
-    fn a_log_that_waits_gets_its_file_without_zeros() {
-        for (waiting, origin) in [(false, Origin::Filled), (true, Origin::Preallocated)] {
-            let directory = tempfile::tempdir().unwrap();
-            let hints = Hints::default();
-            hints.waiting.store(waiting, Ordering::Relaxed);
-            let mut allocator = SegmentAllocator {
-                disk: RealDisk::new(directory.path(), false, true),
-                cluster: ClusterId(1),
-                replica: ReplicaId(2),
-                segment_bytes: SEGMENT_BYTES,
-                seed: 3,
-                next: Sequence(1),
-                ready_files: VecDeque::new(),
-                ready_files_max: 1,
-                hints,
-                throttled: false,
-                retries: Retries::default(),
-                log: OperatorLog::default(),
-            };
-            let prepared = allocator.prepare().expect("there is room");
-            assert_eq!(prepared.origin, origin);
-            let path = directory.path().join(Sequence(1).segment_name());
-            let file = std::fs::read(path).unwrap();
-            assert_eq!(file.len() as u64, SEGMENT_BYTES);
-            let header = SegmentHeader::decode(&file[..PAGE]).expect("a header");
-            assert_eq!(header.identity, prepared.identity);
-            assert!(file[PAGE..].iter().all(|byte| *byte == 0));
-        }
-    }
-
-    #[test]
-    fn zeros_come_from_a_huge_page() {
-        let zeros = zeros().expect("memory");
-        assert!(zeros.as_ref().len() >= ZERO_BYTES);
-        zeros.assert_in_huge_pages();
-    }
-
-    #[test]
-    fn zeros_are_given_up_when_the_log_is_faster() {
-        let hints = Hints::default();
-        hints.written.store(5 + AHEAD_BYTES, Ordering::Relaxed);
-        assert!(!hints.forbid_zeros(5, 0));
-        assert!(hints.forbid_zeros(4, 0));
-        assert!(!hints.forbid_zeros(4, 1));
-    }
-}
+mod tests;

@@ -15,6 +15,10 @@ use crate::buffer::{AlignedBuffer, PAGE_BYTES};
 use crate::directory_lock::DirectoryLock;
 use crate::retries::{TRANSIENT_PAUSE, is_full, is_out_of_handles, is_transient};
 
+/// A file that is written beside the log is synced after so many bytes. A sync empties the whole cache of a disk, so the log's next
+/// one would otherwise wait for all of that file (docs/decisions/89-unsynced-bytes.md).
+pub const UNSYNCED_BYTES_MAX: u64 = 1 << 20;
+
 /// The purpose for which a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use synod_engine::ids::Slot;
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore};
 use synod_storage::config::SNAPSHOT_READS_MAX;
-use synod_storage::disk::{Disk, RealDisk};
+use synod_storage::disk::{Disk, RealDisk, UNSYNCED_BYTES_MAX};
+use synod_storage::format::SECTOR;
 use synod_storage::memory::Fault;
 use synod_storage::metrics;
 use synod_storage::snapshot::Snapshots;
@@ -55,7 +56,35 @@ fn a_failure_at_any_call_costs_the_attempt_only() {
 }
 
 #[test]
-fn an_urgent_snapshot_has_fewer_writes_and_the_same_contents() {
+fn little_of_a_snapshot_is_ever_unsynced() {
+    let (disk, _) = two();
+    let mut store = store(&disk);
+    store.begin(Slot(30));
+    for chunk in body(30, 19 * CHUNK_BODY).chunks(CHUNK_BODY) {
+        append(&mut store, chunk);
+        assert_eq!(store.poll(), None);
+        let unsynced = (disk.at_risk().0 * SECTOR) as u64;
+        assert!(unsynced < UNSYNCED_BYTES_MAX, "{unsynced}");
+    }
+}
+
+/// A later sync may succeed although these chunks are lost.
+#[test]
+fn a_failed_sync_between_chunks_fails_the_snapshot() {
+    let (disk, _) = two();
+    let mut store = store(&disk);
+    // Make, header, four chunks, sync.
+    disk.inject(&[vec![Fault::None; 6], vec![Fault::Io]].concat());
+    let event = write(&mut store, 30, &body(30, 6 * CHUNK_BODY));
+    let Some(SnapshotEvent::Failed { why, .. }) = event else {
+        panic!("{event:?}");
+    };
+    assert!(why.starts_with("syncing /memory/snap-new.tmp"), "{why}");
+    assert_eq!(temporary_files(&disk), 0);
+}
+
+#[test]
+fn an_urgent_snapshot_has_fewer_calls_and_the_same_contents() {
     let content = body(30, 19 * CHUNK_BODY + 100);
     let calls = [0..0, 0..20, 3..6, 17..20].map(|urgent| {
         let (disk, _) = two();
@@ -77,7 +106,7 @@ fn an_urgent_snapshot_has_fewer_writes_and_the_same_contents() {
         );
         disk.changes() - before
     });
-    assert_eq!(calls.map(|each| calls[0] - each), [0, 17, 3, 2]);
+    assert_eq!(calls.map(|each| calls[0] - each), [0, 22, 4, 3]);
 }
 
 #[test]

@@ -10,16 +10,19 @@ use synod_engine::message::SnapshotInfo;
 use synod_engine::seams::Origin;
 
 use super::file::Owner;
-use super::format::{self, Footer, Header, add_to_seal, chunk_at, footer_at, seal_chunk};
+use super::format::{
+    self, CHUNK_BYTES, Footer, Header, add_to_seal, chunk_at, footer_at, seal_chunk,
+};
 use super::joined_chunks::JoinedChunks;
 use crate::buffer::AlignedBuffer;
-use crate::disk::{Disk, OpenMode};
+use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX};
 use crate::format::{PAGE, mix};
 
 /// A single name is enough: only one snapshot is written at a time, and a start deletes any file with this name.
 pub const TEMPORARY: &str = "snap-new.tmp";
 /// The disk is left to the log for as long as a chunk has taken, but no longer than this: it may have stalled.
 const REST_MAX: Duration = Duration::from_millis(100);
+const UNSYNCED_CHUNKS_MAX: u64 = UNSYNCED_BYTES_MAX / CHUNK_BYTES as u64;
 
 /// Identifies the attempt that a job belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,7 +73,7 @@ pub struct Writer<D: Disk> {
     seed: u64,
     /// Whether the event loop uses the same real disk, which is then left idle half of the time.
     throttled: bool,
-    /// While this is set, the writer does not rest, and joins chunks. This is not a job, because it also concerns those that are waiting.
+    /// While this is set, the writer joins chunks, and neither syncs nor rests between them. This is not a job, because it also concerns those that are waiting.
     is_urgent: Arc<AtomicBool>,
     current: Option<Current<D::File>>,
 }
@@ -225,6 +228,10 @@ impl<D: Disk> Writer<D> {
         current.chunks += 1;
         current.bytes += bytes as u64;
         current.seal = add_to_seal(current.seal, crc);
+        if !is_urgent && current.chunks.is_multiple_of(UNSYNCED_CHUNKS_MAX) {
+            let synced = self.disk.sync(&current.file);
+            synced.map_err(during("syncing"))?;
+        }
         if self.throttled && !is_urgent {
             std::thread::sleep(started.elapsed().min(REST_MAX));
         }
