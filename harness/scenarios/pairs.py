@@ -11,7 +11,7 @@ ratios with its standard error: a ratio within two errors of 1 shows nothing. Th
 
 With --slices, the runs of a pair are made at the same time, and their loads take turns every 70 ms. That shows much smaller
 differences. It is for closed loops without faults, and only its ratios count: each load is stopped half of the time, so it has half
-the throughput and no meaningful p99. Such a run has failed only if a command has, or if the check of the logs finds something.
+the throughput and no meaningful tail. Such a run has failed only if a command has, or if the check of the logs finds something.
 Both builds share any quota of CPU time that the machine has, so confirm a gain in throughput without --slices.
 
 Needs Python 3.8 and nothing else. Exit code 1: a run failed.
@@ -28,7 +28,7 @@ import sys
 import time
 
 sys.dont_write_bytecode = True
-from runs import Runs, client_cpu, cpu, median, p50, p99, throughput
+from runs import Runs, client_cpu, cpu, longest_ms, median, p50, p99, throughput
 from slices import in_slices
 
 
@@ -40,6 +40,7 @@ FIGURES = {
     "commands/s": throughput,
     "p50, us": p50,
     "p99, us": p99,
+    "longest, ms": longest_ms,
     "replica CPU per command, us": cpu,
     "client CPU per command, us": client_cpu,
 }
@@ -54,14 +55,14 @@ HARMS = ("failed", "lost", "duplicated", "disordered", "diverged")
 
 
 def one_by_one(builds, arguments):
-    return [runs.run(arguments.flags, seconds=arguments.seconds, warmup=1) for runs in builds]
+    return [runs.run(arguments.flags, seconds=arguments.seconds, warmup=arguments.warmup) for runs in builds]
 
 
 def together(builds, arguments):
     ways = {}
     for nth, runs in enumerate(builds):
         name = f"slices-{time.time_ns()}-{nth}"
-        command = ["run", "--warmup", 1, "--name", name, *arguments.flags]
+        command = ["run", "--warmup", arguments.warmup, "--name", name, *arguments.flags]
         ways[name] = functools.partial(runs.call, command, arguments.seconds, f"data-{nth}")
     results = in_slices(ways)
     for runs, result in zip(builds, results):
@@ -83,6 +84,7 @@ def parse():
     parser.add_argument("builds", nargs=2, metavar="SYNOD", type=pathlib.Path, help="the first and the second program")
     parser.add_argument("--pairs", type=int, default=10, help="[default: %(default)s]")
     parser.add_argument("--seconds", type=int, default=2, help="of each run [default: %(default)s]")
+    parser.add_argument("--warmup", type=int, default=1, help="seconds of load before those [default: %(default)s]")
     parser.add_argument("--slices", action="store_true", help="make the runs of a pair at the same time, in turns")
     parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("results/pairs"), help="[default: %(default)s]")
     parser.add_argument("--data", help="folder for the data of the replicas, on a real disk")
@@ -113,12 +115,13 @@ def main():
         order = slice(None, None, -1 if nth % 2 else 1)
         pairs.append(measure(builds[order], arguments)[order])
     commits, last = [result["commit"] for result in pairs[0]], pairs[-1][-1]
-    wanted = {name: figure for name, figure in FIGURES.items() if not (arguments.slices and figure is p99)}
+    wanted = {name: figure for name, figure in FIGURES.items() if not (arguments.slices and figure in (p99, longest_ms))}
     if last["faults"]:
         wanted.update((name, figure) for name, figure in FAULT_FIGURES.items() if all(all(map(figure, pair)) for pair in pairs))
     figures = {name: compare(*zip(*pairs), figure) for name, figure in wanted.items()}
     problems = [problem for runs in builds for problem in runs.failures]
     report = {"schema_version": 1, "flags": arguments.flags, "slices": arguments.slices, "commits": commits}
+    report.update(seconds=arguments.seconds, warmup_s=arguments.warmup)
     report.update(figures=figures, problems=problems)
     report.update({key: last[key] for key in ("machine", "network", "durability")})
     path = arguments.out / "pairs.json"

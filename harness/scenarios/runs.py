@@ -151,6 +151,10 @@ def p99(result):
     return result["latency_us"]["p99"]
 
 
+def longest_ms(result):
+    return result["latency_us"]["max"] / 1000
+
+
 def tail(result):
     return p99(result) / p50(result)
 

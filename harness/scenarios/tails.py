@@ -11,7 +11,7 @@ import tempfile
 import time
 
 from disk import PAGE, random_block
-from runs import SYNOD, TCP, at_most, cpu, host_stalls, median, p50, p99, quota_pauses, summary, throughput
+from runs import SYNOD, TCP, at_most, cpu, host_stalls, longest_ms, median, p50, p99, quota_pauses, summary, throughput
 
 FILE_BYTES = 256 << 20
 WRITES_PER_S = 1000
@@ -29,10 +29,6 @@ def peak(runs):
 
 def spread(result):
     return result["latency_us"]["p999"] / p50(result)
-
-
-def longest_ms(result):
-    return result["latency_us"]["max"] / 1000
 
 
 def disk_alone(runs, rate, seconds):
