@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use synod_engine::ids::{ClusterId, ReplicaId};
 
 use crate::buffer::{AlignedBuffer, HUGE_PAGE_BYTES};
-use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX};
+use crate::disk::{Disk, OpenMode, REST_MAX, UNSYNCED_BYTES_MAX};
 use crate::format::{PAGE, SegmentHeader, SegmentIdentity, Sequence};
 use crate::operator_log::OperatorLog;
 use crate::retries::{Retries, is_full, is_passing};
@@ -19,8 +19,6 @@ use crate::retries::{Retries, is_full, is_passing};
 const ZERO_BYTES: usize = 256 << 10;
 /// How many times as long as a write of zeros the disk then belongs to the log, if that is being written.
 const REST_FACTOR: u32 = 9;
-/// But the disk is not left alone for longer than this.
-const REST_MAX: Duration = Duration::from_millis(100);
 /// How far the log may get ahead of the zeros before they are given up.
 const AHEAD_BYTES: u64 = 1 << 20;
 /// The delay before the next attempt on a full disk, divided into short sleeps so that a closing WAL does not wait for
@@ -115,6 +113,11 @@ pub struct Hints {
 }
 
 impl Hints {
+    /// Whether records wait for the allocator, or the end of the process does.
+    fn is_waiting(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) || self.stop.load(Ordering::Relaxed)
+    }
+
     /// Whether zeros only hold up the log, which had written `first` bytes when the first of now `zeros` bytes were.
     fn forbid_zeros(&self, first: u64, zeros: u64) -> bool {
         let written = self.written.load(Ordering::Relaxed) - first;
@@ -318,7 +321,8 @@ impl<D: Disk> SegmentAllocator<D> {
         // There is more than one if the limit was lowered, or if a crash occurred between renaming and deleting.
         while self.ready_files.len() > self.ready_files_max {
             if let Some(surplus) = self.ready_files.front() {
-                self.disk.remove(surplus)?;
+                let is_waiting = || self.hints.is_waiting();
+                self.disk.remove_gradually(surplus, is_waiting)?;
                 self.ready_files.pop_front();
                 deleted += 1;
             }

@@ -296,8 +296,9 @@ impl<D: Disk> Snapshots<D> {
         Some(ended.slot)
     }
 
-    /// Removes the remaining jobs of this attempt.
+    /// Removes the remaining jobs of this attempt. Its urgency ends with it.
     fn forget_queued(&mut self, ended: &CurrentSnapshot) {
+        self.set_urgent(false);
         self.backlog -= ended.filled;
         self.queued.retain(|job| match job {
             Job::Chunk(attempt, _, bytes) if *attempt == ended.attempt => {

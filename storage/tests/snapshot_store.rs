@@ -3,5 +3,6 @@
 mod common;
 
 mod power;
+mod removal;
 mod snapshot_calls;
 mod snapshots;

@@ -1,7 +1,7 @@
 //! How new files are filled with zeros.
 
 use super::*;
-use crate::disk::RealDisk;
+use crate::disk::{FREED_BYTES_MAX, RealDisk};
 use crate::format::SECTOR;
 use crate::memory::{Fault, MemoryDisk};
 
@@ -53,6 +53,22 @@ fn a_log_that_waits_gets_its_file_without_zeros() {
         let header = SegmentHeader::decode(&file[..PAGE]).expect("a header");
         assert_eq!(header.identity, prepared.identity);
         assert!(file[PAGE..].iter().all(|byte| *byte == 0));
+    }
+}
+
+#[test]
+fn a_surplus_file_is_freed_in_steps_unless_the_log_waits() {
+    for (waiting, steps_left) in [(false, 1), (true, 3)] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut allocator = allocator(RealDisk::new(directory.path(), false, true));
+        allocator.ready_files_max = 0;
+        allocator.hints.waiting.store(waiting, Ordering::Relaxed);
+        let path = allocator.disk.path(&Sequence(1).segment_name());
+        let file = std::fs::File::create(path).unwrap();
+        file.set_len(3 * FREED_BYTES_MAX).unwrap();
+        assert_eq!(allocator.recycle(Sequence(1)).unwrap().deleted, 1);
+        let bytes = file.metadata().unwrap().len();
+        assert_eq!(bytes, steps_left * FREED_BYTES_MAX);
     }
 }
 

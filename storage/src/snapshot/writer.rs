@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use synod_engine::ids::Slot;
 use synod_engine::message::SnapshotInfo;
@@ -15,13 +15,11 @@ use super::format::{
 };
 use super::joined_chunks::JoinedChunks;
 use crate::buffer::AlignedBuffer;
-use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX};
+use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX, rest_since};
 use crate::format::{PAGE, mix};
 
 /// A single name is enough: only one snapshot is written at a time, and a start deletes any file with this name.
 pub const TEMPORARY: &str = "snap-new.tmp";
-/// The disk is left to the log for as long as a chunk has taken, but no longer than this: it may have stalled.
-const REST_MAX: Duration = Duration::from_millis(100);
 const UNSYNCED_CHUNKS_MAX: u64 = UNSYNCED_BYTES_MAX / CHUNK_BYTES as u64;
 
 /// Identifies the attempt that a job belongs to.
@@ -233,7 +231,7 @@ impl<D: Disk> Writer<D> {
             synced.map_err(during("syncing"))?;
         }
         if self.throttled && !is_urgent {
-            std::thread::sleep(started.elapsed().min(REST_MAX));
+            rest_since(started);
         }
         Ok(())
     }
@@ -298,14 +296,20 @@ impl<D: Disk> Writer<D> {
 
     /// Files that cannot be deleted are tried again by the next attempt and the next start.
     fn remove_temporary(&self) {
-        let _ = self.disk.remove(TEMPORARY);
+        let _ = self.remove_file(TEMPORARY);
+    }
+
+    /// The chunks of the next snapshot wait for this.
+    fn remove_file(&self, name: &str) -> io::Result<()> {
+        let is_urgent = || self.is_urgent.load(Ordering::Relaxed);
+        self.disk.remove_gradually(name, is_urgent)
     }
 
     fn remove(&self, slots: Vec<Slot>) -> WriterEvent {
         let mut count = 0;
         let mut left = Vec::new();
         for slot in slots {
-            match self.disk.remove(&format::name(slot)) {
+            match self.remove_file(&format::name(slot)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => left.push(slot),
                 Ok(()) | Err(_) => count += 1,
             }
