@@ -128,7 +128,7 @@ pub struct RunResult {
     /// processes. It is an estimate, and absent from runs on several machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unattributed_cpu_us_per_command: Option<f64>,
-    /// What the cores of the machine did in the measured window; absent from runs on several machines.
+    /// What the cores of the machine did in the measured window and the 100 ms before it; absent from runs on several machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine_use: Option<MachineUse>,
     /// Present if a quota of CPU time stopped the machine again and again while the load ran, and that machine is the only one.
