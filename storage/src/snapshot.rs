@@ -338,6 +338,13 @@ impl<D: Disk> Snapshots<D> {
     }
 }
 
+impl<D: Disk> Drop for Snapshots<D> {
+    /// The end of the process waits for the writer, which may be freeing a large file in steps.
+    fn drop(&mut self) {
+        self.set_urgent(true);
+    }
+}
+
 impl<D: Disk> SnapshotStore for Snapshots<D> {
     fn complete(&self) -> &[SnapshotInfo] {
         &self.complete
