@@ -13,6 +13,7 @@ use crate::buffer::{AlignedBuffer, HUGE_PAGE_BYTES};
 use crate::disk::{Disk, OpenMode, REST_MAX, UNSYNCED_BYTES_MAX};
 use crate::format::{PAGE, SegmentHeader, SegmentIdentity, Sequence};
 use crate::operator_log::OperatorLog;
+use crate::removal::remove_gradually;
 use crate::retries::{Retries, is_full, is_passing};
 
 /// The number of zeros written at once. It is small, so that a group does not have to wait long behind them.
@@ -322,7 +323,7 @@ impl<D: Disk> SegmentAllocator<D> {
         while self.ready_files.len() > self.ready_files_max {
             if let Some(surplus) = self.ready_files.front() {
                 let is_waiting = || self.hints.is_waiting();
-                self.disk.remove_gradually(surplus, is_waiting)?;
+                remove_gradually(&self.disk, surplus, self.throttled, is_waiting)?;
                 self.ready_files.pop_front();
                 deleted += 1;
             }

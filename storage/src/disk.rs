@@ -13,13 +13,11 @@ use rustix::io::Errno;
 
 use crate::buffer::{AlignedBuffer, PAGE_BYTES};
 use crate::directory_lock::DirectoryLock;
-use crate::retries::{TRANSIENT_PAUSE, is_full, is_out_of_handles, is_passing, is_transient};
+use crate::retries::{TRANSIENT_PAUSE, is_full, is_out_of_handles, is_transient};
 
 /// A file that is written beside the log is synced after so many bytes. A sync empties the whole cache of a disk, so the log's next
 /// one would otherwise wait for all of that file (docs/decisions/89-beside-the-log.md).
 pub const UNSYNCED_BYTES_MAX: u64 = 1 << 20;
-/// Such a file is freed in steps of so many bytes. A file system may have the disk discard them, which holds up the log's writes.
-pub const FREED_BYTES_MAX: u64 = 4 << 20;
 /// After a step of such work, the disk is left to the log for no longer than this: the step may have met a stall.
 pub(crate) const REST_MAX: Duration = Duration::from_millis(100);
 
@@ -44,6 +42,8 @@ pub enum OpenMode {
 pub trait Disk: Clone + Send + 'static {
     /// An open file. Clones share it.
     type File: Clone + Send + 'static;
+    /// A large file is freed in steps of so many bytes.
+    const FREED_BYTES_MAX: u64;
 
     /// Names and sizes of the regular files. A file that is being renamed may be missing.
     fn list(&self) -> io::Result<Vec<(String, u64)>>;
@@ -62,10 +62,11 @@ pub trait Disk: Clone + Send + 'static {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Deletes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// The same for a large file beside the log. A real disk gets its space back in steps, until something `is_waiting` for this thread.
-    fn remove_gradually(&self, name: &str, _is_waiting: impl Fn() -> bool) -> io::Result<()> {
-        self.remove(name)
-    }
+    /// The same, but returns the open file and its size, since its space outlasts its name. Returns `None` if it could not be opened, or
+    /// if it has another name.
+    fn unlink(&self, name: &str) -> io::Result<Option<(Self::File, u64)>>;
+    /// Shortens a file to `bytes`.
+    fn truncate(&self, file: &Self::File, bytes: u64) -> io::Result<()>;
     /// Makes created, renamed and deleted names durable.
     fn sync_directory(&self) -> io::Result<()>;
     /// The path of a file, for messages.
@@ -176,31 +177,11 @@ impl RealDisk {
         let file = self.open(name, OpenMode::ReadSegment)?;
         self.read_at(&file, 0, page.as_mut_slice())
     }
-
-    /// Shortens a file that has lost its name.
-    fn free_in_steps(&self, file: &Arc<File>, is_waiting: impl Fn() -> bool) -> io::Result<()> {
-        let metadata = file.metadata()?;
-        // Another name may be somebody's backup.
-        if metadata.nlink() > 0 || metadata.len() <= FREED_BYTES_MAX {
-            return Ok(());
-        }
-        // After a crash, the name must not come back with a part of the file.
-        self.sync_directory()?;
-        let mut bytes = metadata.len();
-        while bytes > FREED_BYTES_MAX && !is_waiting() {
-            let started = Instant::now();
-            bytes -= FREED_BYTES_MAX;
-            file.set_len(bytes)?;
-            // A journal would otherwise save up the steps for its next commit.
-            self.sync(file)?;
-            rest_since(started);
-        }
-        Ok(())
-    }
 }
 
 impl Disk for RealDisk {
     type File = Arc<File>;
+    const FREED_BYTES_MAX: u64 = 4 << 20;
 
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
         let mut files = Vec::new();
@@ -271,17 +252,21 @@ impl Disk for RealDisk {
         patiently(|| fs::remove_file(self.path(name)))
     }
 
-    fn remove_gradually(&self, name: &str, is_waiting: impl Fn() -> bool) -> io::Result<()> {
-        // The space of an open file outlasts its name. A link that somebody has put here is not followed.
+    fn unlink(&self, name: &str) -> io::Result<Option<(Arc<File>, u64)>> {
+        // A symbolic link that somebody has put here is not followed.
         let mut options = OpenOptions::new();
         let file = options.write(true).custom_flags(libc::O_NOFOLLOW);
-        let file = file.open(self.path(name)).map(Arc::new);
+        let file = file.open(self.path(name));
         self.remove(name)?;
-        match file.map(|file| self.free_in_steps(&file, is_waiting)) {
-            Ok(Err(error)) if !is_passing(&error) => Err(error),
-            // What remains is freed at once.
-            Ok(_) | Err(_) => Ok(()),
-        }
+        Ok(file.ok().and_then(|file| {
+            let metadata = file.metadata().ok()?;
+            // Another name may be somebody's backup.
+            (metadata.nlink() == 0).then(|| (Arc::new(file), metadata.len()))
+        }))
+    }
+
+    fn truncate(&self, file: &Arc<File>, bytes: u64) -> io::Result<()> {
+        file.set_len(bytes)
     }
 
     fn sync_directory(&self) -> io::Result<()> {

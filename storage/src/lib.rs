@@ -49,6 +49,7 @@ mod index;
 mod operator_log;
 mod reader;
 mod record;
+mod removal;
 mod retries;
 mod scan;
 mod segments;

@@ -70,7 +70,7 @@ pub struct Snapshots<D: Disk> {
     queued: VecDeque<Job>,
     writer: Worker<Job, Outcome>,
     writer_jobs: usize,
-    is_urgent: Arc<AtomicBool>,
+    is_awaited: Arc<AtomicBool>,
     spare: Vec<AlignedBuffer>,
     backlog: usize,
     reader: Worker<ReadJob, ReadDone>,
@@ -114,9 +114,9 @@ impl<D: Disk> Snapshots<D> {
         signal: Option<Signal>,
     ) -> Result<Snapshots<D>, OpenError> {
         let threads = OpenError::io("starting the threads of", disk.path(""));
-        let is_urgent = Arc::default();
+        let is_awaited = Arc::default();
         let (writer, reader) =
-            workers(&disk, owner, seed, Arc::clone(&is_urgent), signal).map_err(threads)?;
+            workers(&disk, owner, seed, Arc::clone(&is_awaited), signal).map_err(threads)?;
         let (complete, refused) = list(&disk, owner)?;
         let is_ahead = |(_, origin): &&(SnapshotInfo, Origin)| *origin == Origin::Ahead;
         let ahead = complete.iter().filter(is_ahead);
@@ -132,7 +132,7 @@ impl<D: Disk> Snapshots<D> {
             queued: VecDeque::new(),
             writer,
             writer_jobs: 0,
-            is_urgent,
+            is_awaited,
             spare: Vec::new(),
             backlog: 0,
             reader,
@@ -341,7 +341,7 @@ impl<D: Disk> Snapshots<D> {
 impl<D: Disk> Drop for Snapshots<D> {
     /// The end of the process waits for the writer, which may be freeing a large file in steps.
     fn drop(&mut self) {
-        self.set_urgent(true);
+        self.is_awaited.store(true, Ordering::Relaxed);
     }
 }
 
@@ -366,7 +366,7 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
     }
 
     fn set_urgent(&mut self, is_urgent: bool) {
-        self.is_urgent.store(is_urgent, Ordering::Relaxed);
+        self.is_awaited.store(is_urgent, Ordering::Relaxed);
     }
 
     fn append(&mut self, mut bytes: Bytes) {

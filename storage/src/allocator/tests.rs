@@ -1,7 +1,7 @@
 //! How new files are filled with zeros.
 
 use super::*;
-use crate::disk::{FREED_BYTES_MAX, RealDisk};
+use crate::disk::RealDisk;
 use crate::format::SECTOR;
 use crate::memory::{Fault, MemoryDisk};
 
@@ -65,10 +65,10 @@ fn a_surplus_file_is_freed_in_steps_unless_the_log_waits() {
         allocator.hints.waiting.store(waiting, Ordering::Relaxed);
         let path = allocator.disk.path(&Sequence(1).segment_name());
         let file = std::fs::File::create(path).unwrap();
-        file.set_len(3 * FREED_BYTES_MAX).unwrap();
+        file.set_len(3 * RealDisk::FREED_BYTES_MAX).unwrap();
         assert_eq!(allocator.recycle(Sequence(1)).unwrap().deleted, 1);
         let bytes = file.metadata().unwrap().len();
-        assert_eq!(bytes, steps_left * FREED_BYTES_MAX);
+        assert_eq!(bytes, steps_left * RealDisk::FREED_BYTES_MAX);
     }
 }
 

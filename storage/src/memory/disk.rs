@@ -323,6 +323,8 @@ fn put(contents: &mut Arc<Vec<u8>>, offset: u64, bytes: &[u8]) {
 
 impl Disk for MemoryDisk {
     type File = MemoryFile;
+    /// Some of a simulation's files are longer than this, and some are shorter.
+    const FREED_BYTES_MAX: u64 = 24 << 10;
 
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
         let state = self.state();
@@ -406,6 +408,30 @@ impl Disk for MemoryDisk {
         let mut state = self.state();
         state.file_of(name)?;
         state.change_name(NameChange::Remove(name.to_string()))
+    }
+
+    fn unlink(&self, name: &str) -> io::Result<Option<(MemoryFile, u64)>> {
+        let file = self.open(name, OpenMode::Read)?;
+        self.remove(name)?;
+        let bytes = self.state().files[file.0].now.len() as u64;
+        Ok(Some((file, bytes)))
+    }
+
+    /// The bytes are gone at once, even after a crash, which is the worst that a file system may do.
+    fn truncate(&self, file: &MemoryFile, bytes: u64) -> io::Result<()> {
+        let mut state = self.state();
+        state.take_room(state.copies_on_write)?;
+        state.change(0)?;
+        let file = &mut state.files[file.0];
+        file.unsynced.retain_mut(|write| {
+            let kept = bytes.saturating_sub(write.offset);
+            write.bytes.truncate(kept as usize);
+            kept > 0
+        });
+        for contents in [&mut file.now, &mut file.durable] {
+            Arc::make_mut(contents).truncate(bytes as usize);
+        }
+        Ok(())
     }
 
     fn sync_directory(&self) -> io::Result<()> {

@@ -17,6 +17,7 @@ use super::joined_chunks::JoinedChunks;
 use crate::buffer::AlignedBuffer;
 use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX, rest_since};
 use crate::format::{PAGE, mix};
+use crate::removal::remove_gradually;
 
 /// A single name is enough: only one snapshot is written at a time, and a start deletes any file with this name.
 pub const TEMPORARY: &str = "snap-new.tmp";
@@ -71,8 +72,9 @@ pub struct Writer<D: Disk> {
     seed: u64,
     /// Whether the event loop uses the same real disk, which is then left idle half of the time.
     throttled: bool,
-    /// While this is set, the writer joins chunks, and neither syncs nor rests between them. This is not a job, because it also concerns those that are waiting.
-    is_urgent: Arc<AtomicBool>,
+    /// Whether an urgent snapshot or the end of the process waits for the writer. It then joins chunks, neither syncs nor rests between
+    /// them, and frees files at once. This is not a job, because it also concerns those that are queued.
+    is_awaited: Arc<AtomicBool>,
     current: Option<Current<D::File>>,
 }
 
@@ -103,14 +105,14 @@ impl<D: Disk> Writer<D> {
         owner: Owner,
         seed: u64,
         throttled: bool,
-        is_urgent: Arc<AtomicBool>,
+        is_awaited: Arc<AtomicBool>,
     ) -> Writer<D> {
         Writer {
             disk,
             owner,
             seed,
             throttled,
-            is_urgent,
+            is_awaited,
             current: None,
         }
     }
@@ -217,20 +219,20 @@ impl<D: Disk> Writer<D> {
         let number = current.chunks;
         let memory = buffer.as_mut_slice();
         let (total, crc) = seal_chunk(memory, current.header.nonce, number, bytes);
-        let is_urgent = self.is_urgent.load(Ordering::Relaxed);
+        let is_awaited = self.is_awaited.load(Ordering::Relaxed);
         let write = |at, chunks: &[u8]| self.disk.write_at(&current.file, at, chunks);
         current
             .joined
-            .add(chunk_at(number), &memory[..total], is_urgent, write)
+            .add(chunk_at(number), &memory[..total], is_awaited, write)
             .map_err(during("writing"))?;
         current.chunks += 1;
         current.bytes += bytes as u64;
         current.seal = add_to_seal(current.seal, crc);
-        if !is_urgent && current.chunks.is_multiple_of(UNSYNCED_CHUNKS_MAX) {
+        if !is_awaited && current.chunks.is_multiple_of(UNSYNCED_CHUNKS_MAX) {
             let synced = self.disk.sync(&current.file);
             synced.map_err(during("syncing"))?;
         }
-        if self.throttled && !is_urgent {
+        if self.throttled && !is_awaited {
             rest_since(started);
         }
         Ok(())
@@ -301,8 +303,8 @@ impl<D: Disk> Writer<D> {
 
     /// The chunks of the next snapshot wait for this.
     fn remove_file(&self, name: &str) -> io::Result<()> {
-        let is_urgent = || self.is_urgent.load(Ordering::Relaxed);
-        self.disk.remove_gradually(name, is_urgent)
+        let is_awaited = || self.is_awaited.load(Ordering::Relaxed);
+        remove_gradually(&self.disk, name, self.throttled, is_awaited)
     }
 
     fn remove(&self, slots: Vec<Slot>) -> WriterEvent {
