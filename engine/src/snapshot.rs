@@ -13,6 +13,7 @@
 
 mod body;
 mod none;
+mod pace;
 mod reader;
 mod refounding;
 mod server;
@@ -21,6 +22,7 @@ mod writer;
 pub use crate::walk::{SnapshotWalk, Stamp};
 pub use body::PIECE_BYTES_MAX;
 pub use none::NoSnapshots;
+pub(crate) use pace::{Progress, SnapshotPace};
 pub use reader::{RestoreError, RestoredState, SnapshotReader};
 pub use refounding::Refounding;
 pub use server::{READING_MAX, SnapshotServer};

@@ -8,16 +8,16 @@ use crate::output::{Incoming, PartForPeer};
 use crate::replica::Input;
 use crate::seams::{Network, Origin, SnapshotEvent, SnapshotStore, StateMachine, Wal};
 use crate::snapshot::{
-    RestoredState, SnapshotReader, SnapshotServer, SnapshotWriter, WriteProgress, kept_bytes,
+    Progress, RestoredState, SnapshotPace, SnapshotReader, SnapshotServer, SnapshotWriter,
+    WriteProgress, kept_bytes,
 };
 use crate::state::State;
 use crate::wire::peer;
 
 use super::Driver;
 
-/// Minimum interval between the steps of a snapshot. Together with their size it bounds the share of the loop's time
-/// that they take.
-const STEP_NS: u64 = 500_000;
+/// A snapshot is no longer paced once this fraction of what may be kept for it is waiting. That is well before it becomes urgent.
+const UNPACED_KEPT_PART: usize = 16;
 /// How often to poll the store while it has something to finish.
 const POLL_NS: u64 = 2_000_000;
 
@@ -25,8 +25,8 @@ pub(super) struct Snapshots<S, M> {
     pub(super) store: S,
     task: StoreTask<M>,
     serving: SnapshotServer,
-    /// When the next step of the current snapshot is due.
-    step_at: Time,
+    /// Of the snapshot that is being taken.
+    pace: SnapshotPace,
     /// When to poll the store again if nothing else happens.
     wake_at: Option<Time>,
     /// Frees a state that is no longer needed.
@@ -60,7 +60,7 @@ impl<S, M: StateMachine> Snapshots<S, M> {
             store,
             task: StoreTask::Idle,
             serving: SnapshotServer::default(),
-            step_at: Time::default(),
+            pace: SnapshotPace::default(),
             wake_at: None,
             dispose: drop,
             counters: Counters::default(),
@@ -211,7 +211,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         self.serve(now);
         self.take_snapshot(now);
         self.snapshots.wake_at = match &self.snapshots.task {
-            StoreTask::Write(_) => Some(self.snapshots.step_at),
+            StoreTask::Write(writer) => Some(self.snapshot_step_at(now, writer)),
             StoreTask::Written(_) | StoreTask::Receive(..) | StoreTask::Received(..) => {
                 Some(now.plus(POLL_NS))
             }
@@ -232,16 +232,31 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                 &mut snapshots.store,
             );
             snapshots.task = StoreTask::Write(Box::new(writer));
-            snapshots.step_at = now;
+            snapshots.pace = SnapshotPace::new(self.replica.appended_bytes());
         }
+        if let StoreTask::Write(writer) = &self.snapshots.task
+            && now >= self.snapshot_step_at(now, writer)
+        {
+            self.continue_snapshot(now);
+        }
+    }
+
+    fn snapshot_step_at(&self, now: Time, writer: &SnapshotWriter) -> Time {
+        let kept_bytes_max = self.replica.config().limits.snapshot_kept_bytes_max;
+        let keeps_much = kept_bytes(&self.state) > kept_bytes_max / UNPACED_KEPT_PART;
+        self.snapshots.pace.step_at(Progress {
+            snapshot_bytes: writer.bytes(),
+            appended_bytes: self.replica.appended_bytes(),
+            is_awaited: keeps_much || self.replica.awaits_snapshot(now),
+        })
+    }
+
+    fn continue_snapshot(&mut self, now: Time) {
         let snapshots = &mut self.snapshots;
         let StoreTask::Write(writer) = &mut snapshots.task else {
             return;
         };
-        if now < snapshots.step_at {
-            return;
-        }
-        snapshots.step_at = now.plus(STEP_NS);
+        snapshots.pace.note_step(now);
         let limits = &self.replica.config().limits;
         let durable = self.replica.durable();
         match writer.step(

@@ -46,6 +46,8 @@ pub struct Retention {
     trimming: Option<(Lsn, Slot)>,
     /// A peer needs a snapshot that covers this slot, because the slots it requested cannot be read.
     wanted: Option<Slot>,
+    /// The current snapshot was begun for that reason.
+    was_wanted: bool,
     installed: Slot,
     pub counters: Counters,
 }
@@ -101,8 +103,8 @@ fn distance(limits: &Limits, snapshot_bytes: u64) -> u64 {
 }
 
 impl Retention {
-    /// Replicas take their snapshots at different times, since the first one is delayed by a fraction of the distance
-    /// that depends on the replica.
+    /// Replicas take their first snapshots at different times, since those are delayed by a fraction of the distance that depends on
+    /// the replica. Later ones may coincide: the distance grows with the state, and each log has its own padding.
     pub fn new(config: &Config, found: &Found) -> Retention {
         let newest = found.complete.last().map_or(0, |snapshot| snapshot.bytes);
         let distance = distance(&config.limits, newest);
@@ -118,6 +120,7 @@ impl Retention {
             due_at_bytes: (distance + share).saturating_sub(found.bytes_after_snapshot()),
             trimming: None,
             wanted: None,
+            was_wanted: false,
             installed: Slot::ZERO,
             counters: Counters::default(),
         }
@@ -125,9 +128,17 @@ impl Retention {
 
     /// Whether a snapshot is due.
     pub fn due(&self, appended_bytes: u64, commit_index: Slot) -> bool {
-        let newest = self.newest().slot;
-        let is_wanted = self.wanted.is_some_and(|slot| newest < slot);
-        (appended_bytes >= self.due_at_bytes || is_wanted) && newest < commit_index
+        (appended_bytes >= self.due_at_bytes || self.is_wanted())
+            && self.newest().slot < commit_index
+    }
+
+    /// Whether somebody waits for the current snapshot, or for the next one.
+    pub fn is_awaited(&self) -> bool {
+        self.was_wanted || self.is_wanted()
+    }
+
+    fn is_wanted(&self) -> bool {
+        self.wanted.is_some_and(|slot| self.newest().slot < slot)
     }
 
     /// A peer asked for `slot`, which cannot be read here. The next snapshot is due now, however little has been
@@ -152,6 +163,7 @@ impl Retention {
 
     /// This replica begins a snapshot. The distance to the next one is counted from here.
     pub fn begun(&mut self, limits: &Limits, appended_bytes: u64) {
+        self.was_wanted = self.is_wanted();
         self.wanted = None;
         self.begun_at_bytes = appended_bytes;
         let distance = distance(limits, self.newest().bytes);

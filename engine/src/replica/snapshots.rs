@@ -23,6 +23,16 @@ impl Replica {
                 .due(self.persist.appended_bytes(), self.slots.commit_index())
     }
 
+    /// Whether a peer or the operator waits for a snapshot, or the log may: on a full disk, that gets its room from one.
+    pub(crate) fn awaits_snapshot(&self, now: Time) -> bool {
+        self.retention.is_awaited() || self.persist.stalled(now, self.config.timers.heartbeat_ns)
+    }
+
+    /// The bytes of all records since the start, by which snapshots are due.
+    pub(crate) fn appended_bytes(&self) -> u64 {
+        self.persist.appended_bytes()
+    }
+
     /// The membership according to what has been applied, to be stored in a snapshot.
     pub fn members(&self) -> &Members {
         self.slots.members()

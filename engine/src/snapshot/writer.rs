@@ -24,6 +24,8 @@ pub struct SnapshotWriter {
     covered_by: Lsn,
     writer: Writer,
     phase: Phase,
+    /// Of all pieces so far.
+    bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,12 +64,18 @@ impl SnapshotWriter {
             covered_by: appended,
             writer,
             phase: Phase::Sessions,
+            bytes: 0,
         }
     }
 
     /// The snapshot covers every slot up to this one.
     pub fn slot(&self) -> Slot {
         self.slot
+    }
+
+    /// How many bytes of the state have been passed to the store.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Passes about `bytes_max` more bytes to the store, if the store keeps up. Data that commands have overwritten in
@@ -103,6 +111,7 @@ impl SnapshotWriter {
                 more = state.machine.write_snapshot(bytes_max, piece);
             }),
         };
+        self.bytes += piece.len() as u64;
         append(store, piece);
         match (more, self.phase) {
             (true, _) => WriteProgress::More,

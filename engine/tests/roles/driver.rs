@@ -2,6 +2,7 @@
 
 mod links;
 mod order;
+mod snapshot_pace;
 mod snapshots;
 
 use std::cell::RefCell;

@@ -146,6 +146,22 @@ fn snapshots_are_due_by_their_size() {
 }
 
 #[test]
+fn a_snapshot_is_awaited_if_one_is_wanted_before_or_while_it_is_taken() {
+    let mut retention = with(&[5]);
+    retention.want(Slot(5));
+    retention.begun(&config().limits, 0);
+    assert!(!retention.is_awaited(), "there is one of that slot");
+    retention.want(Slot(9));
+    assert!(retention.is_awaited());
+    retention.taken(info(7, 10));
+    retention.begun(&config().limits, 0);
+    assert!(retention.is_awaited());
+    retention.taken(info(9, 10));
+    retention.begun(&config().limits, 0);
+    assert!(!retention.is_awaited());
+}
+
+#[test]
 fn replicas_take_their_first_one_at_different_times() {
     let due = |replica, founders| {
         let mut config = config();
