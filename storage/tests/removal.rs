@@ -8,7 +8,7 @@ use synod_engine::ids::Slot;
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore};
 use synod_storage::disk::{Disk, RealDisk};
 use synod_storage::snapshot::Snapshots;
-use synod_storage::snapshot::format::name;
+use synod_storage::snapshot::format::{CHUNK_BODY, name};
 
 const STEP: u64 = RealDisk::FREED_BYTES_MAX;
 
@@ -38,4 +38,28 @@ fn old_and_abandoned_snapshots_are_freed_in_steps_even_if_they_were_urgent() {
         assert_eq!(disk.list().unwrap(), []);
         assert!(length(&file) < STEP, "{finishes}");
     }
+}
+
+#[test]
+fn an_old_snapshot_is_freed_between_the_writes_of_an_urgent_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = RealDisk::new(directory.path(), false, true);
+    let mut store = Snapshots::open(disk.clone(), OWNER, 7, None).unwrap();
+    store.begin(Slot(30));
+    store.finish(0, Origin::Replayable);
+    assert!(matches!(store.poll(), Some(SnapshotEvent::Durable(_))));
+    let path = disk.path(&name(Slot(30)));
+    let old = File::options().write(true).open(&path).unwrap();
+    old.set_len(3 * STEP).unwrap();
+    store.begin(Slot(40));
+    store.set_urgent(true);
+    store.drop_below(Slot(31));
+    assert!(!path.exists());
+    let steps_left = [(); 4].map(|()| {
+        let before = length(&old) / STEP;
+        store.append(Bytes::from(body(40, 8 * CHUNK_BODY)));
+        assert_eq!(store.poll(), None);
+        before
+    });
+    assert_eq!(steps_left, [3, 2, 1, 1]);
 }

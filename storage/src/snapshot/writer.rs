@@ -17,11 +17,13 @@ use super::joined_chunks::JoinedChunks;
 use crate::buffer::AlignedBuffer;
 use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX, rest_since};
 use crate::format::{PAGE, mix};
-use crate::removal::remove_gradually;
+use crate::removal::{Removal, remove_gradually};
 
 /// A single name is enough: only one snapshot is written at a time, and a start deletes any file with this name.
 pub const TEMPORARY: &str = "snap-new.tmp";
 const UNSYNCED_CHUNKS_MAX: u64 = UNSYNCED_BYTES_MAX / CHUNK_BYTES as u64;
+/// The rest of an old file gets a step after so many chunks, and is then freed twice as fast as the new one grows.
+const CHUNKS_PER_REMOVAL_STEP: u64 = 8;
 
 /// Identifies the attempt that a job belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,10 +74,12 @@ pub struct Writer<D: Disk> {
     seed: u64,
     /// Whether the event loop uses the same real disk, which is then left idle half of the time.
     throttled: bool,
-    /// Whether an urgent snapshot or the end of the process waits for the writer. It then joins chunks, neither syncs nor rests between
-    /// them, and frees files at once. This is not a job, because it also concerns those that are queued.
+    /// Whether an urgent snapshot or the end of the process waits for the writer. It then joins chunks, and neither syncs nor rests
+    /// between them. This is not a job, because it also concerns those that are queued.
     is_awaited: Arc<AtomicBool>,
     current: Option<Current<D::File>>,
+    /// The rest of a file that an urgent snapshot could not wait for. It goes when that attempt ends, at the latest.
+    removal: Option<Removal<D>>,
 }
 
 /// The file being written.
@@ -114,6 +118,7 @@ impl<D: Disk> Writer<D> {
             throttled,
             is_awaited,
             current: None,
+            removal: None,
         }
     }
 
@@ -138,12 +143,14 @@ impl<D: Disk> Writer<D> {
                 replaces,
             } => {
                 let news = self.finish(attempt, (checksum, origin), replaces);
+                self.removal = None;
                 outcome(attempt, news)
             }
             Job::Abandon(attempt) => {
                 if self.is_current(attempt) {
                     self.give_up();
                 }
+                self.removal = None;
                 outcome(attempt, WriterEvent::Nothing)
             }
             Job::Remove(slots) => outcome(Attempt(0), self.remove(slots)),
@@ -162,6 +169,7 @@ impl<D: Disk> Writer<D> {
             Ok(()) => WriterEvent::Nothing,
             Err(trouble) => {
                 self.give_up();
+                self.removal = None;
                 self.failed(trouble, None)
             }
         };
@@ -232,6 +240,12 @@ impl<D: Disk> Writer<D> {
             let synced = self.disk.sync(&current.file);
             synced.map_err(during("syncing"))?;
         }
+        if current.chunks.is_multiple_of(CHUNKS_PER_REMOVAL_STEP)
+            && let Some(removal) = self.removal.take()
+        {
+            // A step that fails frees the rest at once, and is no reason to give up this snapshot.
+            self.removal = removal.step(&self.disk).unwrap_or(None);
+        }
         if self.throttled && !is_awaited {
             rest_since(started);
         }
@@ -297,17 +311,18 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Files that cannot be deleted are tried again by the next attempt and the next start.
-    fn remove_temporary(&self) {
+    fn remove_temporary(&mut self) {
         let _ = self.remove_file(TEMPORARY);
     }
 
-    /// The chunks of the next snapshot wait for this.
-    fn remove_file(&self, name: &str) -> io::Result<()> {
+    /// The chunks of the next snapshot wait for this, unless they are urgent.
+    fn remove_file(&mut self, name: &str) -> io::Result<()> {
         let is_awaited = || self.is_awaited.load(Ordering::Relaxed);
-        remove_gradually(&self.disk, name, self.throttled, is_awaited)
+        self.removal = remove_gradually(&self.disk, name, self.throttled, is_awaited)?;
+        Ok(())
     }
 
-    fn remove(&self, slots: Vec<Slot>) -> WriterEvent {
+    fn remove(&mut self, slots: Vec<Slot>) -> WriterEvent {
         let mut count = 0;
         let mut left = Vec::new();
         for slot in slots {
