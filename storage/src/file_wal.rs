@@ -275,7 +275,10 @@ fn choose_backend(
             )),
         }
     }
-    let disk = plain.like(false, syncs);
+    // FUSE may write less than it was given, and the rest would not be aligned.
+    let direct =
+        syncs && FileSystem::of(directory) != FileSystem::Fuse && plain.try_direct().is_ok();
+    let disk = plain.like(direct, syncs);
     let group_bytes = group_bytes_max(identity.segment_bytes);
     let blocking = BlockingWriter::new(
         disk.clone(),
@@ -284,7 +287,8 @@ fn choose_backend(
         config.writes_in_flight_max,
     )
     .map_err(OpenError::io("starting the writer for", directory.clone()))?;
-    let name = format!("blocking (a thread with pwrite and fdatasync){unsafe_note}");
+    let way = if direct { "direct" } else { "page cache" };
+    let name = format!("blocking ({way}, a thread with pwrite and fdatasync){unsafe_note}");
     let writer = Writer::Blocking(blocking);
     Ok((FileBackend::new(disk, signal.clone(), writer), name))
 }

@@ -107,6 +107,20 @@ fn slots_for_a_peer_do_not_fill_the_page_cache() {
     assert!(!is_direct || !is_counted || bytes >= 200_000, "{bytes}");
 }
 
+/// The page cache costs a copy and new memory for each write, and on a virtual machine the log may stand still for the latter.
+#[test]
+fn without_io_uring_the_log_bypasses_the_page_cache_too() {
+    let [with_ring, with_thread] = [BackendChoice::Auto, BackendChoice::Blocking].map(|backend| {
+        let directory = directory();
+        let config = config(directory.path(), backend);
+        let (_wal, report) = with_a_hundred_slots(&config);
+        let segment = config.directory.join("wal-0000000000000001.seg");
+        let bytes = bytes_from_devices("thread-self", || std::fs::read(segment).unwrap());
+        (report.backend.contains("(direct"), bytes >= 200_000)
+    });
+    assert_eq!(with_thread, with_ring);
+}
+
 /// After a failed sync, the cache has pages that the disk has not. Through it, the second replay would read nothing from the device.
 #[test]
 fn a_replay_reads_the_disk_and_not_the_page_cache() {
