@@ -40,26 +40,54 @@ fn old_and_abandoned_snapshots_are_freed_in_steps_even_if_they_were_urgent() {
     }
 }
 
-#[test]
-fn an_old_snapshot_is_freed_between_the_writes_of_an_urgent_one() {
-    let directory = tempfile::tempdir().unwrap();
-    let disk = RealDisk::new(directory.path(), false, true);
+/// A store that writes an urgent snapshot, and has begun to remove two old ones of three steps each.
+fn with_two_removals(disk: &RealDisk) -> (Snapshots<RealDisk>, [File; 2]) {
     let mut store = Snapshots::open(disk.clone(), OWNER, 7, None).unwrap();
-    store.begin(Slot(30));
-    store.finish(0, Origin::Replayable);
-    assert!(matches!(store.poll(), Some(SnapshotEvent::Durable(_))));
-    let path = disk.path(&name(Slot(30)));
-    let old = File::options().write(true).open(&path).unwrap();
-    old.set_len(3 * STEP).unwrap();
+    let old = [20, 30].map(|slot| {
+        store.begin(Slot(slot));
+        store.finish(0, Origin::Replayable);
+        assert!(matches!(store.poll(), Some(SnapshotEvent::Durable(_))));
+        let path = disk.path(&name(Slot(slot)));
+        let file = File::options().write(true).open(path).unwrap();
+        file.set_len(3 * STEP).unwrap();
+        file
+    });
     store.begin(Slot(40));
     store.set_urgent(true);
     store.drop_below(Slot(31));
-    assert!(!path.exists());
-    let steps_left = [(); 4].map(|()| {
-        let before = length(&old) / STEP;
+    assert_eq!(disk.list().unwrap().len(), 1, "only the new one has a name");
+    (store, old)
+}
+
+#[test]
+fn old_snapshots_are_freed_between_the_writes_of_an_urgent_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut store, old) = with_two_removals(&RealDisk::new(directory.path(), false, true));
+    let steps_left = [(); 6].map(|()| {
+        let before = old.iter().map(length).sum::<u64>() / STEP;
         store.append(Bytes::from(body(40, 8 * CHUNK_BODY)));
         assert_eq!(store.poll(), None);
         before
     });
-    assert_eq!(steps_left, [3, 2, 1, 1]);
+    assert_eq!(steps_left, [6, 5, 4, 3, 2, 2]);
+}
+
+#[test]
+fn what_is_left_of_old_snapshots_is_freed_when_the_urgent_one_ends() {
+    for finishes in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut store, _) = with_two_removals(&RealDisk::new(directory.path(), false, true));
+        let open_files = || {
+            let handles = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+            let files = handles.filter_map(|handle| handle.path().read_link().ok());
+            let ours = directory.path().canonicalize().unwrap();
+            files.filter(|file| file.starts_with(&ours)).count()
+        };
+        assert_eq!(open_files(), 3);
+        match finishes {
+            true => store.finish(0, Origin::Replayable),
+            false => store.abandon(),
+        }
+        assert_eq!(open_files(), 0, "{finishes}");
+    }
 }

@@ -78,8 +78,8 @@ pub struct Writer<D: Disk> {
     /// between them. This is not a job, because it also concerns those that are queued.
     is_awaited: Arc<AtomicBool>,
     current: Option<Current<D::File>>,
-    /// The rest of a file that an urgent snapshot could not wait for. It goes when that attempt ends, at the latest.
-    removal: Option<Removal<D>>,
+    /// What remains of files that an urgent snapshot could not wait for. They go when that attempt ends, at the latest.
+    removals: Vec<Removal<D>>,
 }
 
 /// The file being written.
@@ -118,11 +118,21 @@ impl<D: Disk> Writer<D> {
             throttled,
             is_awaited,
             current: None,
-            removal: None,
+            removals: Vec::new(),
         }
     }
 
     pub fn run(&mut self, job: Job) -> Outcome {
+        // The snapshot that cuts a removal short may not have begun yet.
+        let is_removal = matches!(job, Job::Remove(_));
+        let outcome = self.carry_out(job);
+        if self.current.is_none() && !is_removal {
+            self.removals.clear();
+        }
+        outcome
+    }
+
+    fn carry_out(&mut self, job: Job) -> Outcome {
         match job {
             Job::Begin(attempt, slot) => {
                 let begun = self.begin(attempt, slot);
@@ -143,14 +153,12 @@ impl<D: Disk> Writer<D> {
                 replaces,
             } => {
                 let news = self.finish(attempt, (checksum, origin), replaces);
-                self.removal = None;
                 outcome(attempt, news)
             }
             Job::Abandon(attempt) => {
                 if self.is_current(attempt) {
                     self.give_up();
                 }
-                self.removal = None;
                 outcome(attempt, WriterEvent::Nothing)
             }
             Job::Remove(slots) => outcome(Attempt(0), self.remove(slots)),
@@ -169,7 +177,6 @@ impl<D: Disk> Writer<D> {
             Ok(()) => WriterEvent::Nothing,
             Err(trouble) => {
                 self.give_up();
-                self.removal = None;
                 self.failed(trouble, None)
             }
         };
@@ -241,10 +248,11 @@ impl<D: Disk> Writer<D> {
             synced.map_err(during("syncing"))?;
         }
         if current.chunks.is_multiple_of(CHUNKS_PER_REMOVAL_STEP)
-            && let Some(removal) = self.removal.take()
+            && let Some(removal) = self.removals.pop()
         {
             // A step that fails frees the rest at once, and is no reason to give up this snapshot.
-            self.removal = removal.step(&self.disk).unwrap_or(None);
+            self.removals
+                .extend(removal.step(&self.disk).unwrap_or(None));
         }
         if self.throttled && !is_awaited {
             rest_since(started);
@@ -318,7 +326,8 @@ impl<D: Disk> Writer<D> {
     /// The chunks of the next snapshot wait for this, unless they are urgent.
     fn remove_file(&mut self, name: &str) -> io::Result<()> {
         let is_awaited = || self.is_awaited.load(Ordering::Relaxed);
-        self.removal = remove_gradually(&self.disk, name, self.throttled, is_awaited)?;
+        let rest = remove_gradually(&self.disk, name, self.throttled, is_awaited)?;
+        self.removals.extend(rest);
         Ok(())
     }
 
