@@ -170,8 +170,11 @@ impl Retention {
         self.due_at_bytes = appended_bytes.saturating_add(distance);
     }
 
-    pub fn taken(&mut self, snapshot: SnapshotInfo) {
+    /// The distance to the next one follows the size of this one, which was unknown when it began.
+    pub fn taken(&mut self, snapshot: SnapshotInfo, limits: &Limits) {
         self.counters.snapshots_taken += 1;
+        let distance = distance(limits, snapshot.bytes);
+        self.due_at_bytes = self.begun_at_bytes.saturating_add(distance);
         self.log.note(snapshot.slot, self.begun_at_bytes);
         self.add(snapshot);
     }

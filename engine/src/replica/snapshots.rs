@@ -54,7 +54,7 @@ impl Replica {
     }
 
     pub(super) fn on_snapshot_durable(&mut self, snapshot: SnapshotInfo, out: &mut Output) {
-        self.retention.taken(snapshot);
+        self.retention.taken(snapshot, &self.config.limits);
         out.snapshots_from = Some(self.retention.drop_old());
     }
 

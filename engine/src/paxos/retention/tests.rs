@@ -33,7 +33,7 @@ fn start(complete: &[SnapshotInfo], replayed_bytes: u64) -> Retention {
 fn with(slots: &[u64]) -> Retention {
     let mut retention = start(&[], 0);
     for slot in slots {
-        retention.taken(info(*slot, 100));
+        retention.taken(info(*slot, 100), &config().limits);
     }
     retention
 }
@@ -69,7 +69,7 @@ fn the_log_keeps_its_length_though_snapshots_cover_it() {
     let mut retention = start(&[], 0);
     for (slot, bytes) in (1..=20).zip((250..).step_by(250)) {
         retention.begun(&config().limits, bytes);
-        retention.taken(info(slot, 10));
+        retention.taken(info(slot, 10), &config().limits);
         let floor = retention.floor(Time(0), &config(), &RoundTrips::default(), bytes);
         assert_eq!(floor.0, slot.saturating_sub(8) + 1, "at {bytes}");
         assert_eq!(retention.drop_old().0, (slot - 1).max(1));
@@ -91,7 +91,7 @@ fn short_lives_do_not_let_the_log_grow() {
         };
         let mut retention = Retention::new(&config(), &found);
         retention.begun(&config().limits, 400);
-        retention.taken(info(life, 10));
+        retention.taken(info(life, 10), &config().limits);
         retention.drop_old();
         let next = retention.floor(Time(0), &config(), &RoundTrips::default(), 500);
         if next > retention.recorded_floor() {
@@ -131,8 +131,7 @@ fn snapshots_are_due_by_their_size() {
     assert!(retention.due(250, Slot(4)));
     let mut take = |at, bytes| {
         retention.begun(&config().limits, at);
-        retention.taken(info(at, bytes));
-        retention.begun(&config().limits, at);
+        retention.taken(info(at, bytes), &config().limits);
         retention.due_at_bytes - at
     };
     assert_eq!(take(300, 10), 250, "a small state");
@@ -153,10 +152,10 @@ fn a_snapshot_is_awaited_if_one_is_wanted_before_or_while_it_is_taken() {
     assert!(!retention.is_awaited(), "there is one of that slot");
     retention.want(Slot(9));
     assert!(retention.is_awaited());
-    retention.taken(info(7, 10));
+    retention.taken(info(7, 10), &config().limits);
     retention.begun(&config().limits, 0);
     assert!(retention.is_awaited());
-    retention.taken(info(9, 10));
+    retention.taken(info(9, 10), &config().limits);
     retention.begun(&config().limits, 0);
     assert!(!retention.is_awaited());
 }
@@ -187,8 +186,8 @@ fn trap_31_what_a_peer_needs_behind_its_snapshot_is_pinned_within_bounds() {
         let mut retention = with(&[5, 9]);
         let part = retention.serve(Time(0), PEER, &newest(), 2_100);
         assert_eq!(part.map(|part| part.snapshot.slot), Some(Slot(9)));
-        retention.taken(info(12, 100));
-        retention.taken(info(15, 100));
+        retention.taken(info(12, 100), &config().limits);
+        retention.taken(info(15, 100), &config().limits);
         assert_eq!(floor(&mut retention, 1, 100), 10);
         retention
     };
@@ -220,7 +219,7 @@ fn a_peer_that_catches_up_is_given_up_by_what_it_lacks_and_not_by_what_was_writt
     for slot in (10..=220_u64).step_by(10) {
         let (now, appended) = (Time(slot), slot * 100);
         retention.begun(&config.limits, appended);
-        retention.taken(info(slot, 100));
+        retention.taken(info(slot, 100), &config.limits);
         if slot == 10 {
             retention.serve(now, PEER, &newest(), appended);
         }
