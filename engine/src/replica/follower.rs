@@ -235,6 +235,7 @@ impl Replica {
         let ballot = heartbeat.ballot;
         let commit_index = heartbeat.commit_index;
         self.see_ballot(ballot);
+        self.tell_of_removal(now, from, &heartbeat, out);
         self.note_standing(now, from, &heartbeat);
         match heartbeat.role {
             // It has no vote and no connection that a leader could rely on.

@@ -2,7 +2,7 @@
 
 use crate::entry::{Readmission, VoterChange};
 use crate::ids::{Ballot, Incarnation, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
-use crate::message::{Record, Value};
+use crate::message::{Fetch, Heartbeat, HeartbeatRole, Record, Value};
 use crate::output::{LeaderEnd, Output};
 use crate::wire::client::VoterRequest;
 
@@ -227,6 +227,25 @@ impl Replica {
             && self.persist.has_room()
         {
             self.propose(now, Value::new(), out);
+        }
+    }
+
+    /// A follower that was removed gets no more values. It would take that for a loss and fetch only after a timeout, while its clients
+    /// wait for their queries. So the leader answers its first heartbeat like a fetch.
+    pub(super) fn tell_of_removal(
+        &mut self,
+        now: Time,
+        peer: ReplicaId,
+        heartbeat: &Heartbeat,
+        out: &mut Output,
+    ) {
+        if !self.config.voters.contains(peer)
+            && self.leads()
+            && heartbeat.role == HeartbeatRole::Follower
+            && self.nonvoters.get(now, &self.config, peer).is_none()
+        {
+            let (from, through) = (heartbeat.commit_index.next(), self.slots.commit_index());
+            self.on_fetch(now, peer, Fetch { from, through }, out);
         }
     }
 

@@ -4,7 +4,7 @@ use synod_engine::Slot;
 use synod_engine::entry::{Entry, VoterChange};
 use synod_engine::ids::{Ballot, Incarnation, ReplicaId};
 use synod_engine::message::{
-    Accepted, AcceptedValue, Heartbeat, HeartbeatRole, Message, Promise, Record, Value,
+    Accepted, AcceptedValue, Chosen, Heartbeat, HeartbeatRole, Message, Promise, Record, Value,
 };
 use synod_engine::metrics;
 use synod_engine::output::Outgoing;
@@ -361,6 +361,21 @@ fn who_was_removed_and_does_not_know_it_is_told_where_the_others_are() {
     assert_eq!(hears(&mut one), Some(set(&[2, 3, 4])));
     one.now += one.config.timers.election_timeout_ns;
     assert_eq!(hears(&mut one), Some(set(&[2])));
+}
+
+#[test]
+fn who_was_removed_gets_the_slots_that_say_so_once_and_without_asking() {
+    let (mut one, ballot) = with_a_fourth();
+    change(&mut one, VoterRequest::Remove(ReplicaId(3)));
+    one.receive(2, accepted(ballot, 2));
+    one.receive(2, accepted(ballot, 3));
+    let follows = heartbeat(ballot, HeartbeatRole::Follower, 1);
+    let slots = Message::Chosen(Chosen {
+        from: Slot(2),
+        values: vec![VoterChange::Remove(ReplicaId(3)).encode(), Value::new()],
+    });
+    assert_eq!(one.receive(3, follows.clone()), [to(&[3], slots)]);
+    assert_eq!(one.receive(3, follows), []);
 }
 
 /// Otherwise the remaining voters would wait for the removed one after a power failure.
