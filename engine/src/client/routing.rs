@@ -17,6 +17,8 @@ pub struct Routing {
     reader: ReplicaId,
     /// Those whose ports are closed or that have left queries unanswered. Their connections last until QUIC gives them up, which takes seconds.
     doubted: ReplicaSet,
+    /// Those that have led, and have not said yet that they no longer do. If one was replaced, it has probably fallen silent.
+    unresigned: ReplicaSet,
 }
 
 impl Routing {
@@ -32,6 +34,7 @@ impl Routing {
             tried: ReplicaId(0),
             reader: replicas.iter().nth(nth).unwrap_or_default(),
             doubted: ReplicaSet::EMPTY,
+            unresigned: ReplicaSet::EMPTY,
         }
     }
 
@@ -76,15 +79,17 @@ impl Routing {
     }
 
     pub fn trust_all(&mut self) {
-        self.doubted = ReplicaSet::EMPTY;
+        (self.doubted, self.unresigned) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
+    }
+
+    fn is_doubted(&self, replica: ReplicaId) -> bool {
+        let is_replaced = self.unresigned.contains(replica) && self.leader != Some(replica);
+        is_replaced || self.doubted.contains(replica)
     }
 
     /// Those among which the reader is chosen.
     fn readers(&self) -> ReplicaSet {
-        let trusted = self
-            .connected
-            .iter()
-            .filter(|each| !self.doubted.contains(*each));
+        let trusted = self.connected.iter().filter(|each| !self.is_doubted(*each));
         let trusted: ReplicaSet = trusted.collect();
         if trusted.is_empty() {
             self.connected
@@ -104,6 +109,11 @@ impl Routing {
         ballot: Ballot,
         leader: Option<ReplicaId>,
     ) -> bool {
+        self.unresigned = self.unresigned.iter().chain(self.leader).collect();
+        match leader == Some(from) {
+            true => self.unresigned.insert(from),
+            false => self.unresigned.remove(from),
+        }
         if leader.is_none() && ballot.round == self.ballot.round {
             // If the leader says so itself, it has forgotten what it had admitted, even if it carries on with the same ballot.
             self.leader.take_if(|leader| *leader == from);
@@ -164,9 +174,10 @@ impl Routing {
         self.reader().is_none() && !self.connected.is_empty()
     }
 
-    /// Whether the leader is the reader although another replica could be.
+    /// Whether the leader or a replaced one is the reader, although another replica could be.
     pub fn reads_from_leader(&self) -> bool {
-        self.leader == Some(self.reader) && !self.readers().without(self.reader).is_empty()
+        let has_led = self.leader == Some(self.reader) || self.unresigned.contains(self.reader);
+        has_led && !self.readers().without(self.reader).is_empty()
     }
 
     /// Chooses the next connected replica that does not lead, or the leader if there is no other.

@@ -1,6 +1,7 @@
 //! A client whose replicas send it away.
 
 mod busy;
+mod former_leaders;
 mod overtaking;
 mod silence;
 

@@ -1,0 +1,40 @@
+//! Queries that any replica may answer, after a leader has fallen silent. Its connection lasts for seconds.
+
+use super::*;
+
+#[test]
+fn queries_go_to_a_former_leader_only_once_it_has_said_that_it_no_longer_leads() {
+    let (mut client, now) = (reading(), Time(0));
+    client.on_message(now, ReplicaId(2), leads(2, 2));
+    assert_eq!(sent(&mut client, now), []);
+    client.on_message(now, ReplicaId(1), leads(2, 2));
+    assert_eq!(sent(&mut client, now), [1]);
+}
+
+#[test]
+fn queries_that_are_refused_during_an_election_do_not_go_to_the_former_leader() {
+    let (mut client, later) = (reading_with(config(ReadMode::Follower)), Time(10 * MS));
+    let (ballot, leader) = (ballot(2, 2), None);
+    client.on_message(
+        Time(0),
+        ReplicaId(2),
+        ServerMessage::Leader { ballot, leader },
+    );
+    let unanswered = Unanswered {
+        token: TOKEN,
+        first: CommandNumber(1),
+        reason: Reason::NotCurrent,
+    };
+    client.on_message(Time(0), ReplicaId(2), ServerMessage::Unanswered(unanswered));
+    assert_eq!(sent(&mut client, later), [2]);
+}
+
+#[test]
+fn queries_that_the_leader_had_taken_over_leave_it_when_it_is_replaced() {
+    let (mut client, now) = (reading(), Time(0));
+    client.on_disconnected(ReplicaId(2));
+    assert_eq!(sent(&mut client, now), [1]);
+    client.on_message(now, ReplicaId(3), leads(2, 3));
+    client.on_connected(now, ReplicaId(3));
+    assert_eq!(sent(&mut client, now), [3]);
+}
