@@ -14,9 +14,11 @@ impl Replica {
         self.is_member()
     }
 
-    /// The question that a query has to wait for if this replica takes it in now. `None` if there is no leader to ask.
+    /// The question that a query has to wait for if this replica takes it in now. `None` if there is no leader to ask, or if
+    /// this replica has no vote: it then gets no values by itself, and would keep the query waiting until it fetches them.
     pub fn next_read_question(&self, now: Time) -> Option<u64> {
-        self.leader_to_ask(now).map(|_| self.read_questions.next())
+        let leader = self.leader_to_ask(now).filter(|_| self.has_state());
+        leader.map(|_| self.read_questions.next())
     }
 
     fn leader_to_ask(&self, now: Time) -> Option<ReplicaId> {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use synod_engine::ids::{Ballot, ClientId, CommandNumber, ReplicaId, Slot, Time};
+use synod_engine::ids::{Ballot, ClientId, CommandNumber, Incarnation, ReplicaId, Slot, Time};
 use synod_engine::message::{Confirmation, Confirmed, Message, ReadIndex, ReadQuestion};
 use synod_engine::metrics;
 use synod_engine::output::Output;
@@ -117,6 +117,13 @@ fn an_answer_says_what_is_chosen_before_any_heartbeat_does() {
 #[test]
 fn there_is_nobody_to_ask_without_a_leader() {
     let one = One::new(config(3));
+    assert_eq!(one.replica.next_read_question(Time(one.now)), None);
+}
+
+#[test]
+fn a_replica_with_a_new_disk_takes_no_queries_in() {
+    let mut one = One::restarted(config(3), Incarnation(77), |_, _| {});
+    one.receive(2, leading(ballot(3, 2), 0));
     assert_eq!(one.replica.next_read_question(Time(one.now)), None);
 }
 
