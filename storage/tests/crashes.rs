@@ -6,6 +6,7 @@ mod bit_flips;
 mod crash_states;
 mod data_directory;
 mod files;
+mod page_cache;
 mod recovery;
 mod recycled;
 mod start;

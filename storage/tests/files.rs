@@ -17,7 +17,7 @@ use synod_storage::{
     scan_directory,
 };
 
-fn config(directory: &Path, backend: BackendChoice) -> Config {
+pub fn config(directory: &Path, backend: BackendChoice) -> Config {
     let directory = directory.join("wal");
     Config {
         backend,
@@ -26,11 +26,11 @@ fn config(directory: &Path, backend: BackendChoice) -> Config {
     }
 }
 
-fn directory() -> tempfile::TempDir {
+pub fn directory() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary directory")
 }
 
-fn reopen(config: &Config) -> (FileWal, OpenReport, Vec<(Lsn, Record)>) {
+pub fn reopen(config: &Config) -> (FileWal, OpenReport, Vec<(Lsn, Record)>) {
     let mut records = Vec::new();
     let (wal, report) = open(config.clone(), &mut |replayed| {
         records.extend(record_of(replayed))
@@ -51,30 +51,6 @@ fn on_both_backends(test: impl Fn(Config)) {
     });
 }
 
-/// How many bytes devices have read meanwhile for `self` or `thread-self`. It is 0 if the kernel keeps no such account.
-fn bytes_from_devices<T>(whose: &str, work: impl FnOnce() -> T) -> u64 {
-    let so_far = || {
-        let account = std::fs::read_to_string(format!("/proc/{whose}/io")).ok()?;
-        let mut lines = account.lines();
-        lines.find_map(|line| line.strip_prefix("read_bytes: ")?.parse::<u64>().ok())
-    };
-    let before = so_far().unwrap_or(0);
-    work();
-    so_far().unwrap_or(0) - before
-}
-
-fn with_a_hundred_slots(config: &Config) -> (FileWal, OpenReport) {
-    init(config).unwrap();
-    let (mut wal, report, _) = reopen(config);
-    let mut history = History::default();
-    for slot in 1..=100 {
-        history.append(&mut wal, accepted(slot, 2_000));
-    }
-    wal.submit();
-    settle(&mut wal, history.last());
-    (wal, report)
-}
-
 #[test]
 fn calls_of_the_ring_are_counted_only_where_there_is_one() {
     on_both_backends(|config| {
@@ -88,61 +64,6 @@ fn calls_of_the_ring_are_counted_only_where_there_is_one() {
             false => assert_eq!(after, 0, "{}", report.backend),
         }
     });
-}
-
-/// The reader has a thread of its own, so this is the account of the process. Other tests can only add to it.
-#[test]
-fn slots_for_a_peer_do_not_fill_the_page_cache() {
-    let directory = directory();
-    let config = config(directory.path(), BackendChoice::Auto);
-    let (mut wal, report) = with_a_hundred_slots(&config);
-    let is_counted = bytes_from_devices("thread-self", || {
-        let segment = config.directory.join("wal-0000000000000001.seg");
-        std::fs::read(segment).unwrap()
-    }) > 0;
-    let bytes = bytes_from_devices("self", || {
-        assert_eq!(read(&mut wal, 1, 100, 1 << 20).values.len(), 100);
-    });
-    let is_direct = report.backend.contains("(direct");
-    assert!(!is_direct || !is_counted || bytes >= 200_000, "{bytes}");
-}
-
-/// The page cache costs a copy and new memory for each write, and on a virtual machine the log may stand still for the latter.
-#[test]
-fn without_io_uring_the_log_bypasses_the_page_cache_too() {
-    let [with_ring, with_thread] = [BackendChoice::Auto, BackendChoice::Blocking].map(|backend| {
-        let directory = directory();
-        let config = config(directory.path(), backend);
-        let (_wal, report) = with_a_hundred_slots(&config);
-        let segment = config.directory.join("wal-0000000000000001.seg");
-        let bytes = bytes_from_devices("thread-self", || std::fs::read(segment).unwrap());
-        (report.backend.contains("(direct"), bytes >= 200_000)
-    });
-    assert_eq!(with_thread, with_ring);
-}
-
-/// After a failed sync, the cache has pages that the disk has not. Through it, the second replay would read nothing from the device.
-#[test]
-fn a_replay_reads_the_disk_and_not_the_page_cache() {
-    let directory = directory();
-    let config = config(directory.path(), BackendChoice::Auto);
-    let (wal, report) = with_a_hundred_slots(&config);
-    drop(wal);
-    let replay = |backend| {
-        let config = Config {
-            backend,
-            ..config.clone()
-        };
-        bytes_from_devices("thread-self", || reopen(&config))
-    };
-    let first = replay(BackendChoice::Auto);
-    for backend in [BackendChoice::Auto, BackendChoice::Blocking] {
-        let [_, second] = [backend; 2].map(replay);
-        assert!(
-            !report.backend.contains("(direct") || second >= first / 2,
-            "{first} bytes, then {second} with {backend:?}"
-        );
-    }
 }
 
 #[test]
