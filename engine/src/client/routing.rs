@@ -79,7 +79,8 @@ impl Routing {
     }
 
     pub fn trust_all(&mut self) {
-        (self.doubted, self.unresigned) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
+        self.doubted = ReplicaSet::EMPTY;
+        self.unresigned = ReplicaSet::EMPTY;
     }
 
     fn is_doubted(&self, replica: ReplicaId) -> bool {
