@@ -69,6 +69,19 @@ fn streams_arrive_whole_through_loss_disorder_and_new_keys() {
     }
 }
 
+/// A side that only tried the next keys, and never adopted them, would get through one replacement.
+#[test]
+fn one_side_may_replace_the_keys_again_and_again() {
+    for makes in PAIRINGS {
+        let mut pair = Pair::linked(makes, 0, CALM);
+        for _ in 0..3 {
+            pair.run(SECOND);
+            pair.ends[CALLER].renew_keys();
+            exchange(&mut pair, 10_000, |_| {});
+        }
+    }
+}
+
 #[test]
 fn a_frame_counts_in_full_while_its_end_waits_for_a_reader() {
     const FRAME_BYTES: usize = 40 << 20;

@@ -39,7 +39,7 @@ pub const BUGS: &[Bug] = &[
     Bug::tested(
         "new keys of the other side are not adopted",
         "its packets are read with them once, and then no more",
-        WHOLE,
+        (TRANSPORT, "one_side_may_replace_the_keys_again_and_again"),
         &[edit(KEYS, "if «is_next» { self.replace();", "false")],
     ),
     Bug::tested(
