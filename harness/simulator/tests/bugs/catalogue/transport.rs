@@ -305,8 +305,8 @@ pub const BUGS: &[Bug] = &[
         "every call of a peer gets a handshake",
         "a replica that has fallen behind only ever answers calls that were given up",
         (
-            "synod-simulator",
-            "a_slow_replica_that_stood_still_does_not_work_for_calls_that_were_given_up",
+            TRANSPORT,
+            "a_call_is_outdated_only_by_the_same_peer_with_the_same_proof",
         ),
         &[edit(CALLS, "before.is_outdated = «true»", "false")],
     ),
