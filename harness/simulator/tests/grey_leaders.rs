@@ -166,15 +166,18 @@ fn a_leader_whose_disk_hangs_hands_over_before_clients_have_waited_long() {
     });
 }
 
+/// If the other disks stop later than the leader's, it does not know yet that they hang when its own has done so for long enough.
 #[test]
 fn a_leader_stays_if_another_disk_hangs_as_well() {
     with_seeds(6, |seed| {
         let mut world = flooded(Plan::calm(3, seed));
         let first = leader(&mut world)?;
         world.run_ms(500)?;
-        let others = followers(&world, first).into_iter();
-        for replica in others.skip(seed as usize % 2).chain([first]) {
-            world.stall_disk(replica, world.now + 1_800 * MS);
+        let until = world.now + 1_800 * MS;
+        world.stall_disk(first, until);
+        world.run_ms(seed / 2 * 50)?;
+        for replica in followers(&world, first).into_iter().skip(seed as usize % 2) {
+            world.stall_disk(replica, until);
         }
         world.run_ms(3_000)?;
         assert_eq!(total(&world, metrics::TRANSFERS), 0, "seed {seed}");
