@@ -80,6 +80,10 @@ impl Routing {
 
     pub fn trust_all(&mut self) {
         self.doubted = ReplicaSet::EMPTY;
+    }
+
+    /// One that seems to be replaced may still lead, if those who say otherwise are a minority.
+    pub fn trust_former_leaders(&mut self) {
         self.unresigned = ReplicaSet::EMPTY;
     }
 
@@ -110,6 +114,7 @@ impl Routing {
         ballot: Ballot,
         leader: Option<ReplicaId>,
     ) -> bool {
+        // The leader so far may only be known from others.
         self.unresigned = self.unresigned.iter().chain(self.leader).collect();
         match leader == Some(from) {
             true => self.unresigned.insert(from),

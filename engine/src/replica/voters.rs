@@ -231,7 +231,7 @@ impl Replica {
     }
 
     /// A follower that was removed gets no more values. It would take that for a loss and fetch only after a timeout, while its clients
-    /// wait for their queries. So the leader answers its first heartbeat like a fetch.
+    /// wait for their queries. So the leader answers its first heartbeat like a fetch. This must be called before that heartbeat is noted.
     pub(super) fn tell_of_removal(
         &mut self,
         now: Time,

@@ -177,6 +177,7 @@ impl Session {
                 if self.queries.on_not_current(now, self.config.retry_after_ns) {
                     self.wishes_others = true;
                     self.routing.trust_all();
+                    self.routing.trust_former_leaders();
                 }
                 // It would have counted as silent, but for what it has sent to other sessions.
                 let patience_ns = self.queries.runs().patience_ns(self.config.retry_after_ns);

@@ -12,6 +12,15 @@ fn queries_go_to_a_former_leader_only_once_it_has_said_that_it_no_longer_leads()
 }
 
 #[test]
+fn a_former_leader_is_not_tried_when_late_followers_are() {
+    let (mut client, later) = (reading(), Time(20_000 * MS));
+    client.on_message(later, ReplicaId(2), leads(2, 2));
+    client.on_message(later, ReplicaId(2), answer(1));
+    client.query(later, ONE, 1).unwrap();
+    assert_eq!(sent(&mut client, later), [2]);
+}
+
+#[test]
 fn queries_that_are_refused_during_an_election_do_not_go_to_the_former_leader() {
     let (mut client, later) = (reading_with(config(ReadMode::Follower)), Time(10 * MS));
     let (ballot, leader) = (ballot(2, 2), None);
