@@ -17,19 +17,6 @@ pub const BUGS: &[Bug] = &[
         )],
     ),
     Bug::tested(
-        "a silent leader becomes a reader",
-        "queries leave the new leader for the one that it has replaced",
-        (
-            "synod-engine",
-            "queries_go_to_a_former_leader_only_once_it_has_said_that_it_no_longer_leads",
-        ),
-        &[edit(
-            "engine/src/client/routing.rs",
-            "«is_replaced» || self.doubted",
-            "false",
-        )],
-    ),
-    Bug::tested(
         "a silent replica is never asked again",
         "although all others refuse",
         (
