@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::common::{
     History, accepted, ballot, counter, promised, read, record_of, settle, trimmed, value,
 };
-use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, SeccompRule};
 use synod_engine::ids::{ClusterId, Lsn, MachineName, ReplicaId, Slot};
 use synod_engine::message::Record;
 use synod_engine::seams::Wal;
@@ -127,12 +127,12 @@ fn dropped_segments_take_neither_promise_nor_floor_along() {
     });
 }
 
-/// Makes the kernel refuse io_uring to this thread, as in many containers.
-fn refuse_uring() {
+/// Makes the kernel refuse a call to this thread and to those it starts: always, or if one of the `rules` applies.
+pub fn refuse(call: libc::c_long, rules: Vec<SeccompRule>, errno: i32) {
     let filter = SeccompFilter::new(
-        BTreeMap::from([(libc::SYS_io_uring_setup, vec![])]),
+        BTreeMap::from([(call, rules)]),
         SeccompAction::Allow,
-        SeccompAction::Errno(libc::EPERM as u32),
+        SeccompAction::Errno(errno as u32),
         std::env::consts::ARCH.try_into().unwrap(),
     );
     let program: BpfProgram = filter.unwrap().try_into().unwrap();
@@ -141,7 +141,8 @@ fn refuse_uring() {
 
 #[test]
 fn a_thread_writes_where_io_uring_is_refused() {
-    refuse_uring();
+    // As in many containers.
+    refuse(libc::SYS_io_uring_setup, vec![], libc::EPERM);
     let directory = directory();
     let mut config = config(directory.path(), BackendChoice::Auto);
     init(&config).unwrap();

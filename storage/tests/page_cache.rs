@@ -1,16 +1,11 @@
 //! When real files bypass the page cache, and what happens where they can't.
 
-use std::collections::BTreeMap;
-
-use seccompiler::{
-    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
-    SeccompRule,
-};
+use seccompiler::{SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompRule};
 use synod_engine::seams::Wal;
 use synod_storage::{BackendChoice, Config, FileWal, OpenReport, init};
 
 use crate::common::{History, accepted, read, settle};
-use crate::files::{config, directory, reopen};
+use crate::files::{config, directory, refuse, reopen};
 
 /// How many bytes devices have read meanwhile for `self` or `thread-self`. It is 0 if the kernel keeps no such account.
 fn bytes_from_devices<T>(whose: &str, work: impl FnOnce() -> T) -> u64 {
@@ -36,22 +31,13 @@ fn with_a_hundred_slots(config: &Config) -> (FileWal, OpenReport) {
     (wal, report)
 }
 
-/// Makes the kernel refuse direct access to this thread and to those it starts, as some file systems do.
+/// Makes the kernel refuse direct access, as some file systems do.
 fn refuse_direct() {
     let direct = libc::O_DIRECT as u64;
     let has_flag = SeccompCmpOp::MaskedEq(direct);
     let condition = SeccompCondition::new(2, SeccompCmpArgLen::Dword, has_flag, direct).unwrap();
-    let filter = SeccompFilter::new(
-        BTreeMap::from([(
-            libc::SYS_openat,
-            vec![SeccompRule::new(vec![condition]).unwrap()],
-        )]),
-        SeccompAction::Allow,
-        SeccompAction::Errno(libc::EINVAL as u32),
-        std::env::consts::ARCH.try_into().unwrap(),
-    );
-    let program: BpfProgram = filter.unwrap().try_into().unwrap();
-    seccompiler::apply_filter(&program).unwrap();
+    let rule = SeccompRule::new(vec![condition]).unwrap();
+    refuse(libc::SYS_openat, vec![rule], libc::EINVAL);
 }
 
 /// The reader has a thread of its own, so this is the account of the process. Other tests can only add to it.
