@@ -341,12 +341,18 @@ fn a_leader_that_finds_out_that_it_was_removed_steps_down() {
     assert_ne!(one.role(), HeartbeatRole::Leader);
 }
 
-#[test]
-fn who_was_removed_and_does_not_know_it_is_told_where_the_others_are() {
+/// A leader that has removed replica 3 in slot 2, and has chosen slot 3 without it.
+fn without_the_third() -> (One, Ballot) {
     let (mut one, ballot) = with_a_fourth();
     change(&mut one, VoterRequest::Remove(ReplicaId(3)));
     one.receive(2, accepted(ballot, 2));
     one.receive(2, accepted(ballot, 3));
+    (one, ballot)
+}
+
+#[test]
+fn who_was_removed_and_does_not_know_it_is_told_where_the_others_are() {
+    let (mut one, ballot) = without_the_third();
     let hears = |one: &mut One| {
         one.now += one.config.timers.heartbeat_ns;
         let mut out = synod_engine::output::Output::default();
@@ -365,10 +371,7 @@ fn who_was_removed_and_does_not_know_it_is_told_where_the_others_are() {
 
 #[test]
 fn who_was_removed_gets_the_slots_that_say_so_once_and_without_asking() {
-    let (mut one, ballot) = with_a_fourth();
-    change(&mut one, VoterRequest::Remove(ReplicaId(3)));
-    one.receive(2, accepted(ballot, 2));
-    one.receive(2, accepted(ballot, 3));
+    let (mut one, ballot) = without_the_third();
     let follows = heartbeat(ballot, HeartbeatRole::Follower, 1);
     let slots = Message::Chosen(Chosen {
         from: Slot(2),
