@@ -74,6 +74,7 @@ mod ticket_stock;
 mod tickets;
 mod tls;
 mod total;
+mod train_limits;
 mod verifiers;
 mod version;
 mod write_buffer;

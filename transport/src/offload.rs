@@ -5,21 +5,16 @@
 
 use std::io;
 use std::net::UdpSocket;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use quinn::udp::{Transmit, UdpSocketState};
 
-use crate::gso::PACKETS_MAX;
 use crate::rate_limited_log::RateLimitedLog;
 use crate::socket_counters::packets_in;
-
-/// Before Linux 5.16, the headers of IP and UDP counted towards the limit of a train. They are shorter than any three packets.
-const OLD_PACKETS_MAX: usize = PACKETS_MAX - 3;
+use crate::train_limits::TrainLimits;
 
 #[derive(Debug)]
 pub struct Offload {
     pub state: UdpSocketState,
-    packets_max: AtomicUsize,
     log: RateLimitedLog,
 }
 
@@ -31,24 +26,21 @@ pub enum Outcome {
     NoRoom,
     /// They are lost, as on any network.
     Refused,
+    /// So is this train of so many packets, although the kernel takes single ones for that address.
+    TrainRefused(usize),
 }
 
 impl Offload {
     /// Also sets the options of the socket.
     pub fn new(socket: &UdpSocket) -> io::Result<Offload> {
         let state = UdpSocketState::new(socket.into())?;
-        let packets_max = state.max_gso_segments().into();
         let log = RateLimitedLog::rare();
-        Ok(Offload {
-            state,
-            packets_max,
-            log,
-        })
+        Ok(Offload { state, log })
     }
 
-    /// The number of packets that the kernel takes at once. It falls to 1 if the network card refuses to divide them.
-    pub fn packets_max(&self) -> usize {
-        self.packets_max.load(Relaxed)
+    /// What the kernel offers. Ask before anything is sent.
+    pub fn limits(&self) -> TrainLimits {
+        TrainLimits::new(self.state.max_gso_segments())
     }
 
     /// Gives datagrams to the kernel.
@@ -84,12 +76,8 @@ impl Offload {
                     Err(Some(libc::EIO | libc::EINVAL)) => {}
                     Err(_) => return Outcome::Refused,
                 }
-                let limit = limit_after_refusal(transmit);
-                if self.packets_max.fetch_min(limit, Relaxed) > 1 && limit == 1 {
-                    tracing::warn!(
-                        "the system refuses to send several packets at once, so they now leave one by one, which is slower: {error}"
-                    );
-                }
+                let packets = packets_in(transmit.contents.len(), transmit.segment_size);
+                return Outcome::TrainRefused(packets as usize);
             }
             _ => {
                 let to = transmit.destination;
@@ -99,15 +87,6 @@ impl Offload {
             }
         }
         Outcome::Refused
-    }
-}
-
-/// How many packets a train may have once the kernel has refused this one.
-fn limit_after_refusal(train: &Transmit<'_>) -> usize {
-    let packets = packets_in(train.contents.len(), train.segment_size) as usize;
-    match (OLD_PACKETS_MAX + 1..=PACKETS_MAX).contains(&packets) {
-        true => OLD_PACKETS_MAX,
-        false => 1,
     }
 }
 
@@ -125,7 +104,10 @@ fn first_of<'a>(train: &Transmit<'a>) -> Option<Transmit<'a>> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+    use crate::gso::PACKETS_MAX;
 
     fn train(packets: usize) -> Transmit<'static> {
         Transmit {
@@ -138,19 +120,13 @@ mod tests {
     }
 
     #[test]
-    fn a_train_that_only_old_kernels_refuse_is_shortened_before_trains_are_given_up() {
-        let limits = [64, 62, 61, 2].map(|packets| limit_after_refusal(&train(packets)));
-        assert_eq!(limits, [61, 61, 1, 1]);
-    }
-
-    #[test]
     fn a_route_that_returns_between_two_attempts_does_not_end_the_trains() {
         let offload = Offload::new(&UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
-        let (before, attempts) = (offload.packets_max(), AtomicUsize::new(0));
-        let outcome = offload.send_by(&train(3), |_| match attempts.fetch_add(1, Relaxed) {
+        let attempts = Cell::new(0);
+        let outcome = offload.send_by(&train(3), |_| match attempts.replace(attempts.get() + 1) {
             0 | 1 => Err(io::Error::from_raw_os_error(libc::EINVAL)),
             _ => Ok(()),
         });
-        assert_eq!((outcome, offload.packets_max()), (Outcome::Sent, before));
+        assert_eq!(outcome, Outcome::Sent);
     }
 }

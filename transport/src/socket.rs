@@ -3,7 +3,7 @@
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use crate::drops;
 use crate::gso::{GSO_BYTES_MAX, GsoBatches, packets_of};
 use crate::offload::{Offload, Outcome};
 use crate::socket_counters::{SocketCounters, packets_in};
+use crate::train_limits::TrainLimits;
 
 /// The size of the kernel's buffer for what arrives. The default of 208 KiB loses packets at full rate.
 const RECEIVE_BUFFER_BYTES: usize = 4 * 1024 * 1024;
@@ -34,6 +35,8 @@ pub struct GsoSocket {
     /// Another handle of the same socket, since that one hides why something was not sent.
     sending: UdpSocket,
     offload: Offload,
+    /// quinn has one limit for all addresses, so it gets the lowest.
+    train_limits: Mutex<TrainLimits>,
     mtu_max: usize,
     batches: GsoBatches,
     counters: Arc<SocketCounters>,
@@ -46,9 +49,11 @@ impl GsoSocket {
         counters: Arc<SocketCounters>,
     ) -> io::Result<GsoSocket> {
         let sending = bind(listen)?;
+        let offload = Offload::new(&sending)?;
         Ok(GsoSocket {
             inner: TokioRuntime.wrap_udp_socket(sending.try_clone()?)?,
-            offload: Offload::new(&sending)?,
+            train_limits: Mutex::new(offload.limits()),
+            offload,
             sending,
             mtu_max: usize::from(mtu_max),
             batches: GsoBatches::default(),
@@ -61,6 +66,10 @@ impl GsoSocket {
         drops::count(&self.sending)
     }
 
+    fn train_limits(&self) -> MutexGuard<'_, TrainLimits> {
+        self.train_limits.lock().expect("nothing panics with it")
+    }
+
     fn send(&self, transmit: &Transmit) -> io::Result<()> {
         match self.offload.send(&self.sending, transmit) {
             Outcome::Sent => {}
@@ -70,6 +79,11 @@ impl GsoSocket {
                 self.inner.try_send(transmit)?;
             }
             Outcome::Refused => return Ok(()),
+            Outcome::TrainRefused(packets) => {
+                self.train_limits()
+                    .note_refusal(transmit.destination, packets);
+                return Ok(());
+            }
         }
         let packets = packets_in(transmit.contents.len(), transmit.segment_size);
         self.counters.note_sent(packets);
@@ -199,7 +213,7 @@ impl AsyncUdpSocket for GsoSocket {
 
     fn max_transmit_segments(&self) -> usize {
         let train = self.batches.packets_max();
-        self.offload.packets_max().min(train)
+        self.train_limits().lowest().min(train)
     }
 
     /// Packets received together have at most 64 KiB. For each of 32 receive slots, quinn allocates this number times

@@ -112,7 +112,7 @@ impl Sockets {
     }
 
     pub fn packets_max(&self) -> usize {
-        let each = self.each().map(DatagramSocket::packets_max);
+        let each = self.each().map(|socket| socket.train_limits().lowest());
         each.min().expect("there is always a socket")
     }
 
@@ -246,7 +246,7 @@ impl Sockets {
     /// Sends datagrams from this socket, at the latest with the next [`Sockets::flush`].
     pub fn post(&mut self, socket: usize, transmit: Transmit, contents: Vec<u8>) {
         if let Some(socket) = &mut self.all[socket] {
-            let packets_max = socket.datagrams.packets_max();
+            let packets_max = socket.datagrams.train_limits().lowest();
             socket.datagrams.post(transmit, contents, packets_max);
         }
     }

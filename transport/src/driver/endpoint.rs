@@ -7,6 +7,7 @@ mod frames;
 mod greetings;
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,7 @@ use crate::quic;
 use crate::rate_limited_log::RateLimitedLog;
 use crate::seeded::Seed;
 use crate::socket_counters::packets_in;
+use crate::train_limits::TrainLimits;
 use crate::{MTU_MIN, TransportConfig, TransportError};
 pub use credentials::Credentials;
 
@@ -89,8 +91,7 @@ pub struct Endpoint {
     clients: Clients,
     roll_call: RollCall,
     arrivals: Arrivals,
-    /// The maximum number of packets sent at once.
-    packets_max: usize,
+    train_limits: TrainLimits,
     /// Until when the socket counts as full, and how much it holds.
     full_socket: (Instant, u64),
     is_closing: bool,
@@ -157,7 +158,7 @@ impl Endpoint {
             clients: Clients::default(),
             roll_call: RollCall::new(now),
             arrivals: Arrivals::new(config.limits.clone(), Arc::clone(counters)),
-            packets_max: config.limits.gso_packets_max,
+            train_limits: TrainLimits::new(config.limits.gso_packets_max),
             is_closing: false,
             full_socket: (now, 0),
             counters: Arc::clone(counters),
@@ -315,7 +316,8 @@ impl Endpoint {
             if self.now < full_until {
                 connection.quic.share_socket(self.now, socket_bytes);
             }
-            let (which, packets_max) = ((at, self.now), self.packets_max);
+            let address = connection.quic.remote_address();
+            let (which, packets_max) = ((at, self.now), self.packets_max(address));
             if let Some(transmit) = self.connections.transmit(which, packets_max, buffer) {
                 self.copy(at, &transmit, buffer);
                 return Some(transmit);
@@ -330,9 +332,16 @@ impl Endpoint {
     }
 
     /// Sets how many packets the kernel takes at once. [`Endpoint::transmit`] combines no more.
-    pub fn set_packets_max(&mut self, packets_max: usize) -> usize {
-        self.packets_max = packets_max.min(self.limits.gso_packets_max);
-        self.packets_max
+    pub fn set_train_limits(&mut self, limits: &TrainLimits) {
+        if self.train_limits != *limits {
+            self.train_limits = limits.clone();
+        }
+    }
+
+    /// The maximum number of packets sent to this address at once.
+    pub fn packets_max(&self, address: SocketAddr) -> usize {
+        let packets_max = self.train_limits.to(address);
+        packets_max.min(self.limits.gso_packets_max)
     }
 
     /// Closes all connections, and accepts and initiates no others.

@@ -77,7 +77,7 @@ impl DirectNetwork {
         let paths = Paths::new(config.mtu_max, Arc::clone(&counters.paths_spared), route_to);
         let network = (paths, socket.may_fragment(), None);
         let mut endpoint = Endpoint::new(config, &counters, network, now)?;
-        endpoint.set_packets_max(socket.packets_max());
+        endpoint.set_train_limits(socket.train_limits());
         let family = Family::of_listener(local_addr.ip());
         let named = config.peers.iter().filter(|(_, at)| at.socket().is_none());
         let named = named.map(|(peer, address)| NamedPeer {
@@ -203,7 +203,7 @@ impl DirectNetwork {
     }
 
     fn transmit_all(&mut self) {
-        let packets_max = self.endpoint.set_packets_max(self.socket.packets_max());
+        self.endpoint.set_train_limits(self.socket.train_limits());
         // What found no room the last time comes first.
         self.socket.flush();
         let mut bytes = 0;
@@ -214,6 +214,7 @@ impl DirectNetwork {
                 break;
             };
             bytes += transmit.size;
+            let packets_max = self.endpoint.packets_max(transmit.destination);
             self.socket.post(transmit, buffer, packets_max);
         }
         if !self.socket.is_blocked() {

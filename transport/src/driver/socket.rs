@@ -21,6 +21,7 @@ use crate::drops;
 use crate::offload::{Offload, Outcome};
 use crate::socket::bind;
 use crate::socket_counters::{SocketCounters, packets_in};
+use crate::train_limits::TrainLimits;
 
 /// The maximum size of datagrams that the kernel combines when they are received.
 pub const TRAIN_BYTES_MAX: usize = 64 * 1024;
@@ -39,6 +40,7 @@ pub const EVENTS: usize = 2;
 pub struct DatagramSocket {
     socket: UdpSocket,
     offload: Offload,
+    train_limits: TrainLimits,
     /// How much may wait to leave the machine.
     pub send_buffer_bytes: u64,
     calls: Calls,
@@ -90,6 +92,7 @@ impl DatagramSocket {
             let _ = setsockopt(&socket, sockopt::UdpGroSegment, &false);
         }
         Ok(DatagramSocket {
+            train_limits: offload.limits(),
             offload,
             send_buffer_bytes: getsockopt(&socket, sockopt::SndBuf)? as u64,
             socket,
@@ -136,9 +139,9 @@ impl DatagramSocket {
         self.offload.state.may_fragment()
     }
 
-    /// The number of packets that the kernel takes at once. It falls to 1 if the network card refuses to divide them.
-    pub fn packets_max(&self) -> usize {
-        self.offload.packets_max()
+    /// How many packets the kernel takes at once. That falls when it refuses a train.
+    pub fn train_limits(&self) -> &TrainLimits {
+        &self.train_limits
     }
 
     /// Passes what has arrived to `take`, until it exceeds `bytes_max`. Returns whether there may be more.
@@ -305,7 +308,12 @@ impl DatagramSocket {
             } else if !self.is_blocked {
                 // The error may be that of an earlier datagram.
                 self.has_reports = true;
-                self.is_blocked = !self.send_alone(train);
+                let outcome = self.send_alone(train);
+                if let Outcome::TrainRefused(packets) = outcome {
+                    self.train_limits
+                        .note_refusal(train.transmit.destination, packets);
+                }
+                self.is_blocked = outcome == Outcome::NoRoom;
                 gone |= Sent::from(!self.is_blocked) << nth;
             }
         }
@@ -325,8 +333,8 @@ impl DatagramSocket {
         self.is_blocked
     }
 
-    /// Sends a train that has failed, and returns whether there was room.
-    fn send_alone(&self, train: &Train) -> bool {
+    /// Sends a train that has failed.
+    fn send_alone(&self, train: &Train) -> Outcome {
         let transmit = &train.transmit;
         let transmit = udp::Transmit {
             destination: transmit.destination,
@@ -340,7 +348,7 @@ impl DatagramSocket {
             let packets = packets_in(transmit.contents.len(), transmit.segment_size);
             self.counters.note_sent(packets);
         }
-        outcome != Outcome::NoRoom
+        outcome
     }
 }
 

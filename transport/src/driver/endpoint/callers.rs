@@ -248,7 +248,7 @@ impl Endpoint {
     /// What divides the packets of a new link that its path does not carry.
     fn fragmentation(&self, discovery: Discovery) -> Option<Box<Fragmentation>> {
         // The fragments of a packet leave as one train.
-        let has_trains = self.packets_max >= FRAGMENTS_MAX;
+        let has_trains = self.limits.gso_packets_max >= FRAGMENTS_MAX;
         let rate = self.limits.fragments_from_bytes_per_s;
         Fragmentation::of(discovery, rate.filter(|_| has_trains), self.now)
     }

@@ -106,11 +106,14 @@ fn datagrams_for_many_addresses_leave_with_one_system_call() {
 fn an_address_that_the_kernel_refuses_does_not_end_the_trains() {
     both_ways("127.0.0.1:0", |bind| {
         let (mut socket, nowhere) = (bind(), SocketAddr::from(([127, 0, 0, 1], 0)));
-        let before = socket.packets_max();
+        let before = socket.train_limits().clone();
         for datagrams in [1, 3] {
             (0..datagrams).for_each(|_| socket.post(to(nowhere, 100), vec![0; 100], 64));
             socket.flush();
-            assert_eq!((socket.packets_max(), socket.is_blocked()), (before, false));
+            assert_eq!(
+                (socket.train_limits(), socket.is_blocked()),
+                (&before, false)
+            );
         }
         assert_eq!(sends(&socket), 0, "nothing has left");
     });
@@ -118,15 +121,20 @@ fn an_address_that_the_kernel_refuses_does_not_end_the_trains() {
 
 /// No kernel takes so many packets at once, which it says as if the network card took none.
 #[test]
-fn trains_end_if_one_is_refused_whose_datagrams_can_leave_alone() {
+fn trains_end_for_a_host_if_one_is_refused_whose_datagrams_can_leave_alone() {
     both_ways("127.0.0.1:0", |bind| {
         let (mut socket, other) = (bind(), listener());
+        let (refused, before) = (
+            other.local_addr().expect("bound"),
+            socket.train_limits().lowest(),
+        );
         let train = Transmit {
             segment_size: Some(1),
-            ..to(other.local_addr().expect("bound"), 1_000)
+            ..to(refused, 1_000)
         };
         send(&mut socket, train, &[0; 1_000]);
-        assert_eq!(socket.packets_max(), 1);
+        let limits = [refused, ([127, 0, 0, 2], 1).into()].map(|it| socket.train_limits().to(it));
+        assert_eq!(limits, [1, before]);
     });
 }
 

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use synod_engine::wire::Lane;
 
-use super::world::World;
+use super::world::{World, address};
 use super::{SECOND, millis};
 use crate::Limits;
+use crate::gso::PACKETS_MAX;
 use crate::path::Route;
+use crate::train_limits::TrainLimits;
 
 fn ethernet(_: SocketAddr) -> Option<Route> {
     Some(Route {
@@ -217,11 +219,16 @@ fn what_the_path_carries_decides_and_not_its_first_hop() {
 }
 
 #[test]
-fn they_end_when_the_kernel_begins_to_refuse_trains() {
+fn they_end_when_the_kernel_begins_to_refuse_trains_for_their_host() {
     let mut world = linked(1_472, Limits::default());
     assert!(stream(&mut world, HEAVY, SECOND) > 0);
-    world.run(millis(10), false);
-    world.endpoint(0).set_packets_max(1);
-    assert_eq!(stream(&mut world, HEAVY, SECOND), 0);
+    let mut limits = TrainLimits::new(PACKETS_MAX);
+    for (refused, has_fragments) in [(address(7), true), (address(1), false)] {
+        world.run(millis(10), false);
+        limits.note_refusal(refused, 2);
+        world.endpoint(0).set_train_limits(&limits);
+        let reassembled = stream(&mut world, HEAVY, SECOND);
+        assert_eq!(reassembled > 0, has_fragments, "{refused}");
+    }
     expect_nothing_is_missing(world);
 }
