@@ -29,12 +29,7 @@ fn queries_that_are_refused_during_an_election_do_not_go_to_the_former_leader() 
         ReplicaId(2),
         ServerMessage::Leader { ballot, leader },
     );
-    let unanswered = Unanswered {
-        token: TOKEN,
-        first: CommandNumber(1),
-        reason: Reason::NotCurrent,
-    };
-    client.on_message(Time(0), ReplicaId(2), ServerMessage::Unanswered(unanswered));
+    client.on_message(Time(0), ReplicaId(2), not_current());
     assert_eq!(sent(&mut client, later), [2]);
 }
 
@@ -46,4 +41,24 @@ fn queries_that_the_leader_had_taken_over_leave_it_when_it_is_replaced() {
     client.on_message(now, ReplicaId(3), leads(2, 3));
     client.on_connected(now, ReplicaId(3));
     assert_eq!(sent(&mut client, now), [3]);
+}
+
+#[test]
+fn a_leader_that_only_seems_to_be_replaced_is_asked_when_the_others_keep_refusing() {
+    let config = config(ReadMode::Follower);
+    let later = Time(config.retry_after_ns);
+    let mut client = reading_with(config);
+    client.on_message(Time(0), ReplicaId(2), leads(2, 2));
+    for (now, asked) in [(Time(0), 2), (later, 1)] {
+        client.on_message(now, ReplicaId(2), not_current());
+        assert_eq!(sent(&mut client, Time(now.0 + 10 * MS)), [asked]);
+    }
+}
+
+fn not_current() -> ServerMessage {
+    ServerMessage::Unanswered(Unanswered {
+        token: TOKEN,
+        first: CommandNumber(1),
+        reason: Reason::NotCurrent,
+    })
 }
