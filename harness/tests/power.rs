@@ -33,7 +33,11 @@ fn is_mounted(folder: &Path) -> bool {
 #[test]
 #[ignore = "needs FUSE; see CONTRIBUTING.md"]
 fn a_power_cut_loses_nothing_that_was_acknowledged() {
-    for backend in ["io_uring", "blocking"] {
+    // On FUSE, a direct write may be short, and the thread could not write its rest.
+    for (backend, way) in [
+        ("io_uring", "io_uring"),
+        ("blocking", "blocking (page cache"),
+    ] {
         let finished = cut(&[
             "--seconds",
             "6",
@@ -49,7 +53,7 @@ fn a_power_cut_loses_nothing_that_was_acknowledged() {
             assert_eq!(result[key], 0, "{key}: {result:#}");
         }
         let name = result["backend"].as_str().expect("text");
-        assert!(name.starts_with(backend), "{name}");
+        assert!(name.starts_with(way), "{name}");
         assert_eq!(result["verification"]["power_cuts"], 2);
         let disks = result["faults"][0]["disks"].as_array().expect("a list");
         assert_eq!(disks.len(), 3, "{result:#}");
