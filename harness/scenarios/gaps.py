@@ -1,6 +1,6 @@
 """The rows of targets.py about failures and restarts that one SIGKILL among three replicas does not show."""
 
-from runs import cpu, summary
+from runs import cpu, longest_ms, summary
 
 
 def gaps(runs):
@@ -44,4 +44,18 @@ def absent_follower(runs):
         flags = ["--durability", durability, "--outstanding", outstanding, "--leader", 1, "--fault", "kill 3 at 0s for 10s"]
         (results,) = runs.several(flags, seconds=10, warmup=0)
         figures[f"{durability}: replica CPU, us"] = summary(map(cpu, results))
+    return figures
+
+
+def follower_reads(runs):
+    """Readers have to leave a replica that has fallen silent or was removed, while their connections to it last."""
+    store = ["--state-machine", "kv", "--consistency", "follower"]
+    cases = {
+        "the leader is stopped": ["--reads", 0.5, "--rate", 2000, "--clients", 8, "--connections", 8, "--fault", "stop leader at 200ms for 1500ms"],
+        "a follower is removed": ["--reads", 0.95, "--rate", 5000, "--leader", 3, "--fault", "remove 1 at 500ms"],
+    }
+    figures = {}
+    for name, flags in cases.items():
+        (results,) = runs.several([*store, *flags], seconds=2, warmup=1)
+        figures[f"{name}: longest latency, ms"] = summary(map(longest_ms, results))
     return figures

@@ -28,7 +28,7 @@ from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
 from disk import disk, first_write
 from far import far_outages, far_reads, far_returns, far_snapshot, stalling_disks
-from gaps import absent_follower, gaps, waiting_client
+from gaps import absent_follower, follower_reads, gaps, waiting_client
 from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients, overload, probes, returns, shared_connections
 from paths import paths, random_paths
 from reference import clients_reference, link_reference
@@ -328,6 +328,7 @@ ROWS = [
     ("gaps", "loopback, larger clusters and two ends at once", 6, gaps),
     ("waiting-client", "two of five replicas die while a client waits", 4, waiting_client),
     ("absent", "loopback, a follower stays down", 4, absent_follower),
+    ("follower-reads", "loopback, reads at followers while replicas leave", 1, follower_reads),
     ("second-kill", "loopback, two kills at the peak, a state of 100 MB", 8, second_kill),
     ("handovers", "loopback, leaders that hand over, 1,000 commands/s", 2, handovers),
     ("calm", "loopback, no reason to elect anybody", 14, calm),
