@@ -100,11 +100,10 @@ impl<'a> Findings<'a> {
 
     fn disk(&mut self, facts: &Facts) {
         let disk = &facts.environment.data;
-        if disk.is_memory() {
-            let what = format!("the data directory is in memory ({})", disk.filesystem);
+        if let Some(why) = disk.why_not_durable() {
             self.warn(
-                what,
-                "nothing is durable there: choose `data` on a real disk",
+                format!("the data directory is {why}"),
+                "nothing is durable there: choose `data` on a disk that syncs",
             );
         } else if facts.sync.p50_us < SYNC_US_QUICK {
             let what = format!("a sync takes {} µs", facts.sync.p50_us);

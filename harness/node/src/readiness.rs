@@ -116,9 +116,9 @@ pub fn cautions(config: &ReplicaConfig) -> Vec<String> {
         cautions.push("durability = none: a power cut loses acknowledged commands".to_owned());
     }
     let data = file.data.display();
-    if Disk::of(&file.data).is_memory() {
+    if let Some(why) = Disk::of(&file.data).why_not_durable() {
         cautions.push(format!(
-            "{data} is in memory (tmpfs): a power cut loses everything"
+            "{data} is {why}: a power cut loses acknowledged commands"
         ));
     }
     let budget = MemoryBudget::of(config).bytes();

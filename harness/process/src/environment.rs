@@ -1,12 +1,15 @@
 //! The machine and the build that a result belongs to.
 
-use std::path::{Path, PathBuf};
+mod disk;
+
+use std::path::Path;
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 
 use crate::control_groups::ControlGroups;
 use crate::proc_fs::{kibibytes, value};
+pub use disk::Disk;
 
 const UNKNOWN: &str = "unknown";
 
@@ -72,16 +75,6 @@ pub struct Calibrated {
     pub disk_bytes_per_s: u64,
 }
 
-/// The file system under a directory, and the device under that.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Disk {
-    pub mount_point: String,
-    pub filesystem: String,
-    pub device: String,
-    pub mount_options: String,
-    pub scheduler: String,
-}
-
 impl Environment {
     /// `data` is where the replicas write.
     pub fn look(data: &Path) -> Environment {
@@ -124,10 +117,15 @@ impl Environment {
     /// Reasons why figures of this machine or build would mislead.
     pub fn caveats(&self) -> Vec<String> {
         let mut caveats = Vec::new();
-        if self.data.is_memory() {
+        if let Some(why) = self.data.why_not_durable() {
             caveats.push(format!(
-                "the data directory is in memory ({} on {}): nothing is durable, use --data on a real disk",
-                self.data.filesystem, self.data.mount_point
+                "the data directory is {why}: nothing is durable, use --data on a disk that syncs"
+            ));
+        }
+        if self.data.delays_shared_syncs() {
+            caveats.push(format!(
+                "replicas that share this btrfs wait for each other at every sync: use `mount -o remount,ssd {}`",
+                self.data.mount_point
             ));
         }
         if self.build_profile != "release" {
@@ -179,66 +177,6 @@ impl Environment {
     }
 }
 
-impl Disk {
-    pub fn of(directory: &Path) -> Disk {
-        Disk::in_mounts(&read("/proc/self/mountinfo"), &existing_part(directory))
-    }
-
-    pub fn is_memory(&self) -> bool {
-        matches!(self.filesystem.as_str(), "tmpfs" | "ramfs")
-    }
-
-    /// The mount whose point is the longest prefix of `path`; of equal ones the last, which covers the others.
-    fn in_mounts(mountinfo: &str, path: &Path) -> Disk {
-        let mounts = mountinfo.lines().filter_map(|line| {
-            let (left, right) = line.split_once(" - ")?;
-            let mut left = left.split(' ').skip(2);
-            let number = left.next()?;
-            let point = left.nth(1)?;
-            let options = left.next()?;
-            let mut right = right.split(' ');
-            path.starts_with(point).then_some((
-                point,
-                Disk {
-                    mount_point: point.into(),
-                    filesystem: right.next()?.into(),
-                    device: right.next()?.into(),
-                    mount_options: options.into(),
-                    scheduler: scheduler(number),
-                },
-            ))
-        });
-        let found = mounts.max_by_key(|(point, _)| point.len());
-        found.map_or_else(Disk::unknown, |(_, disk)| disk)
-    }
-
-    fn unknown() -> Disk {
-        Disk {
-            mount_point: UNKNOWN.into(),
-            filesystem: UNKNOWN.into(),
-            device: UNKNOWN.into(),
-            mount_options: UNKNOWN.into(),
-            scheduler: UNKNOWN.into(),
-        }
-    }
-}
-
-/// The IO scheduler in use: the one in brackets. A partition has none of its own but its disk's.
-fn scheduler(device_number: &str) -> String {
-    let device = format!("/sys/dev/block/{device_number}");
-    let text = [
-        format!("{device}/queue/scheduler"),
-        format!("{device}/../queue/scheduler"),
-    ]
-    .into_iter()
-    .find_map(|path| std::fs::read_to_string(path).ok());
-    let chosen = text.as_deref().and_then(|text| {
-        let (_, rest) = text.split_once('[')?;
-        Some(rest.split_once(']')?.0.to_owned())
-    });
-    chosen.unwrap_or_else(|| UNKNOWN.into())
-}
-
 fn read(path: &str) -> String {
     std::fs::read_to_string(path).unwrap_or_default()
 }
@@ -247,37 +185,5 @@ fn line(path: &str) -> String {
     match read(path).trim() {
         "" => UNKNOWN.into(),
         text => text.into(),
-    }
-}
-
-/// The directory or, if it is yet to be made, the nearest one above it.
-fn existing_part(directory: &Path) -> PathBuf {
-    // The ancestors of a relative path end before the working directory.
-    let directory = std::path::absolute(directory).unwrap_or_default();
-    let mut ancestors = directory.ancestors();
-    let existing = ancestors.find_map(|path| path.canonicalize().ok());
-    existing.unwrap_or_else(|| PathBuf::from("/"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_relative_directory_that_is_yet_to_be_made_is_on_the_disk_of_the_working_directory() {
-        let working = Path::new(".").canonicalize().unwrap();
-        assert_eq!(existing_part(Path::new("not/made/yet")), working);
-    }
-
-    #[test]
-    fn the_longest_mount_point_wins() {
-        let mounts = "22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw\n\
-                      30 22 0:27 / /tmp rw,nosuid shared:2 - tmpfs tmpfs rw,size=1g\n\
-                      31 22 0:28 / /tmpx rw - xfs /dev/vdb rw\n";
-        let root = Disk::in_mounts(mounts, Path::new("/work/data"));
-        assert_eq!((&*root.filesystem, &*root.device), ("ext4", "/dev/vda"));
-        assert_eq!(root.mount_options, "rw,relatime");
-        assert!(Disk::in_mounts(mounts, Path::new("/tmp/data")).is_memory());
-        assert_eq!(Disk::in_mounts("", Path::new("/")).filesystem, UNKNOWN);
     }
 }
