@@ -54,7 +54,11 @@ impl Handshake {
     ) -> Option<Transmit> {
         while let Some(transmit) = self.quinn.poll_transmit(now, packets_max, buffer) {
             if self.silence != Silence::Begun {
-                return Some(transmit);
+                // Quinn would never connect over a path that drops markable packets.
+                return Some(Transmit {
+                    ecn: None,
+                    ..transmit
+                });
             }
             // To quinn, the network has lost them.
             buffer.clear();

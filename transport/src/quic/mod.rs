@@ -14,6 +14,7 @@ mod frames;
 mod handshake;
 mod header;
 mod keys;
+mod marking;
 mod pacer;
 mod packet_size;
 mod parameters;

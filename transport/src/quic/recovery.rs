@@ -4,6 +4,7 @@ use synod_engine::ids::Time;
 use synod_engine::queue::Queue;
 
 use super::frames::Ack;
+use super::marking::Marking;
 use super::pacer::{Burst, Pacer};
 use super::packet_size::PacketSize;
 use super::reordering::{REORDERED_PACKETS_MAX, Reordering};
@@ -72,8 +73,7 @@ pub struct Recovery {
     paced_until: Option<Time>,
     /// The last packets left because there were no more, so they say nothing about what the path could take.
     is_idle: bool,
-    /// What the other side has counted of marks (RFC 9000, section 13.4). `None` if they don't get through.
-    marks: Option<[u64; 3]>,
+    pub marking: Marking,
     pub losses: Losses,
 }
 
@@ -92,6 +92,8 @@ pub struct Losses {
 #[derive(Default)]
 struct Acked {
     packets: u64,
+    /// Those of them that routers could mark.
+    markable: u64,
     bytes_max: u16,
     /// When the highest packet that it names was sent, if that is among them.
     newest_at: Option<Time>,
@@ -126,7 +128,7 @@ impl Recovery {
             pacer: Pacer::default(),
             paced_until: None,
             is_idle: true,
-            marks: Some([0; 3]),
+            marking: Marking::default(),
             losses: Losses::default(),
         }
     }
@@ -147,11 +149,6 @@ impl Recovery {
     /// The socket, which holds so much for all connections, has just been full.
     pub fn share_socket(&mut self, now: Time, socket_bytes: u64) {
         (self.congestion).share_socket(now, socket_bytes, self.in_flight_bytes);
-    }
-
-    /// Whether packets should tell routers that they may mark them instead of dropping them.
-    pub fn is_markable(&self) -> bool {
-        self.marks.is_some()
     }
 
     /// Whether window and pacer allow another packet. It is asked only if there is something to send.
@@ -261,7 +258,7 @@ impl Recovery {
                     self.round_trip.age(now);
                 }
             }
-            if is_newest && self.count_marks(ack.marks, acked.packets) && !is_light {
+            if is_newest && self.marking.count(ack.marks, acked.markable) && !is_light {
                 self.losses.events += 1;
                 let sent_at = acked.newest_at.unwrap_or(self.last_sent_at);
                 self.congestion.congested(now, sent_at, false, 0);
@@ -289,6 +286,7 @@ impl Recovery {
                     continue;
                 }
                 acked.packets += 1;
+                acked.markable += u64::from(self.marking.is_on(packet.at));
                 acked.bytes_max = acked.bytes_max.max(packet.bytes);
                 if packet.number + 1 == ack.newest.end {
                     acked.newest_at = Some(packet.at);
@@ -311,21 +309,6 @@ impl Recovery {
             }
         }
         acked
-    }
-
-    /// Returns whether a router has reported congestion.
-    fn count_marks(&mut self, counted: Option<[u64; 3]>, acked_packets: u64) -> bool {
-        let Some([plain_before, _, congested_before]) = self.marks else {
-            return false;
-        };
-        // Something on the path removes or changes marks if they don't add up.
-        self.marks = counted.filter(|&[plain, other, congested]| {
-            let have_grown = plain >= plain_before && congested >= congested_before;
-            let expected = plain_before + congested_before + acked_packets;
-            have_grown && other == 0 && plain + congested >= expected
-        });
-        self.marks
-            .is_some_and(|[.., congested]| congested > congested_before)
     }
 
     /// Removes packets from the list as long as they are acknowledged or lost. Packets of up to `arrived_bytes` have just arrived.
@@ -441,6 +424,9 @@ impl Recovery {
     pub fn expire(&mut self, now: Time, mut settle: impl FnMut(&Contents, Fate)) {
         if self.loss_at.is_some() {
             return self.find_losses(now, 0, settle);
+        }
+        if self.timeouts > 0 {
+            self.marking.note_outage(now);
         }
         let is_doubling = self.doubled_timeout_ns() < self.wait_max_ns();
         self.timeouts = (self.timeouts + u32::from(is_doubling)).min(DOUBLINGS_MAX);

@@ -2,13 +2,14 @@
 
 mod bottleneck;
 mod hostile;
+mod marks;
 mod pair;
 mod windows;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use quinn_proto::{ConnectionError, Dir, EcnCodepoint};
+use quinn_proto::{ConnectionError, Dir};
 use synod_engine::random::SplitMix64;
 
 use crate::crypto::tests::suite_between_replicas;
@@ -328,39 +329,6 @@ fn a_caller_keeps_its_connection_when_its_address_changes() {
             });
         }
     }
-}
-
-#[test]
-fn marks_of_routers_close_the_window_and_are_given_up_where_they_are_erased() {
-    let after = |makes, mark| {
-        let mut pair = Pair::linked(makes, 8, CALM);
-        pair.path.mark = mark;
-        exchange(&mut pair, 1 << 20, |_| {});
-        let recovery = &pair.ends[CALLER].ours().established().recovery;
-        (recovery.window() < 30_000, recovery.is_markable())
-    };
-    for makes in [OURS, [Make::Ours, Make::Quinn]] {
-        assert_eq!(after(makes, CALM.mark), (false, true));
-        assert_eq!(
-            after(makes, |mark| mark.and(Some(EcnCodepoint::Ce))),
-            (true, true)
-        );
-        assert_eq!(after(makes, |_| None), (false, false));
-    }
-}
-
-/// They are due to other traffic, and no window could make this sender any slower.
-#[test]
-fn marks_on_heartbeats_leave_the_window() {
-    let mut pair = Pair::linked(OURS, 8, CALM);
-    pair.run(SECOND);
-    pair.path.mark = |mark| mark.and(Some(EcnCodepoint::Ce));
-    for _ in 0..20 {
-        pair.ends[CALLER].ours().ping();
-        pair.run(SECOND / 10);
-    }
-    let recovery = &pair.ends[CALLER].ours().established().recovery;
-    assert!(recovery.window() > 10_000 && recovery.is_markable());
 }
 
 #[test]

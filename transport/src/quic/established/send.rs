@@ -44,10 +44,13 @@ impl Established {
             return self.transmit_rare(now, packets_max, buffer);
         }
         let (full_bytes, mut packets) = (usize::from(self.recovery.size.packet_bytes()), 0);
+        // An acknowledgement by itself is never markable, since nothing would show that a path drops it for that.
+        let mut is_markable = false;
         while packets < packets_max
             && let Some(purpose) = self.next_purpose(now)
         {
             packets += 1;
+            is_markable |= purpose != Purpose::Ack;
             if self.write_packet(now, purpose, buffer) < full_bytes {
                 break;
             }
@@ -57,8 +60,11 @@ impl Established {
             let size = self.is_confirmed.then_some(&mut self.recovery.size)?;
             let bytes = size.next_probe(now)?;
             self.write_size_probe(now, bytes, buffer);
+            is_markable = true;
         }
-        Some(self.train(self.remote, (packets > 1).then_some(full_bytes), buffer))
+        let mut train = self.train(self.remote, (packets > 1).then_some(full_bytes), buffer);
+        train.ecn = (is_markable && self.recovery.marking.is_on(now)).then_some(EcnCodepoint::Ect0);
+        Some(train)
     }
 
     #[inline]
@@ -216,7 +222,7 @@ impl Established {
         self.traffic.sent_trains += 1;
         Transmit {
             destination: to,
-            ecn: self.recovery.is_markable().then_some(EcnCodepoint::Ect0),
+            ecn: None,
             size: buffer.len(),
             segment_size,
             src_ip: self.local_ip,

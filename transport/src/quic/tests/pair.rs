@@ -53,6 +53,8 @@ pub struct Path {
     pub delay: Duration,
     pub jitter: Duration,
     pub mtu: usize,
+    /// Whether it drops every packet that routers could mark.
+    pub drops_markable: bool,
     /// What routers make of a packet's mark.
     pub mark: fn(Option<EcnCodepoint>) -> Option<EcnCodepoint>,
 }
@@ -63,6 +65,7 @@ pub const CALM: Path = Path {
     delay: Duration::from_micros(200),
     jitter: Duration::ZERO,
     mtu: 1_472,
+    drops_markable: false,
     mark: |mark| mark,
 };
 
@@ -189,6 +192,7 @@ impl Pair {
         let (path, to) = (self.path, train.destination);
         self.sent.push((to, bytes.len()));
         let copies = match self.random.below(100) {
+            _ if path.drops_markable && train.ecn.is_some() => 0,
             draw if draw < path.lost_percent || bytes.len() > path.mtu => 0,
             draw if draw < path.lost_percent + path.repeated_percent => 2,
             _ => 1,
