@@ -175,7 +175,9 @@ impl Dialler {
     }
 
     fn set_answering(&self, is_answering: bool) {
-        self.clients.lock().replica(self.replica).is_answering = is_answering;
+        let mut core = self.clients.lock();
+        let state = core.replica(self.replica);
+        (state.is_answering, state.is_silent) = (is_answering, false);
     }
 
     fn leads(&self) -> bool {

@@ -28,6 +28,8 @@ use crate::version::Role;
 
 /// Bytes read before they are passed on.
 const READ_BYTES: usize = 1024 * 1024;
+/// By then, the first packet of a call has been repeated twice, and the next time is 300 ms away.
+const SILENT_AFTER: Duration = Duration::from_millis(200);
 /// How long to wait for a replica that is busy.
 const PATIENCE: Duration = Duration::from_millis(PATIENT_HANDSHAKE_MS);
 
@@ -144,6 +146,12 @@ impl Line {
             true => Ok((PATIENCE, timeout + PATIENCE)),
             false => Err(HandshakeError::TimedOut(timeout).into()),
         }
+    }
+
+    /// Tells the clients whether a call that has `lasted` so long should begin again when its replica is said to lead.
+    pub fn report_silence(&self, quic: &Connection, lasted: Duration) {
+        let is_silent = lasted >= SILENT_AFTER && quic.stats().udp_rx.datagrams == 0;
+        self.clients.lock().replica(self.replica).is_silent = is_silent;
     }
 
     /// TLS is done: opens the stream and says Hello. Returns how long the answer may take.

@@ -417,6 +417,9 @@ impl Lines {
             let timeout = stage.greet(quic)?;
             *limit = Some((self.now + timeout, timeout));
         }
+        if let Some((until, timeout)) = limit.filter(|_| is_new || !quic.is_established()) {
+            stage.report_silence(quic, timeout.saturating_sub(until - self.now));
+        }
         if stage.advance(at, quic)? {
             *limit = Some((self.now + LOOK_EVERY, LOOK_EVERY));
         }

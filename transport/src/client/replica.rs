@@ -51,6 +51,8 @@ pub struct ReplicaState {
     pub is_wanted: bool,
     /// It has answered the attempt that is under way.
     pub is_answering: bool,
+    /// It has left that attempt unanswered for so long that its packets are only repeated rarely.
+    pub is_silent: bool,
 }
 
 impl ReplicaState {
@@ -89,7 +91,7 @@ impl ReplicaState {
 
     /// Whether a new attempt would reach it sooner than what its task is doing.
     pub fn needs_call(&self) -> bool {
-        self.is_missed() && !self.is_answering
+        (self.is_missed() || self.is_silent && self.up.is_none()) && !self.is_answering
     }
 
     pub fn disconnected(&mut self, reason: String, refused: Refusal) {
