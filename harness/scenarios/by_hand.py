@@ -1,4 +1,4 @@
-"""A cluster on the loopback interface that is started as an operator would, and not by `synod run`."""
+"""A cluster on this machine that is started as an operator would, and not by `synod run`."""
 
 import pathlib
 import re
@@ -18,17 +18,17 @@ def free_ports(count):
     return ports
 
 
-def configure(synod, folder, ports):
+def configure(synod, folder, ports, host=lambda number: "127.0.0.1"):
     """The files of a cluster, as docs/operate.md has them. Ports beyond the first REPLICAS are for replicas that are added later."""
     made = subprocess.run([synod, "certs", "--out", folder / "certs", "--replicas", str(len(ports))], capture_output=True, text=True, check=True)
     cluster = re.search(r'"([0-9a-f]+)"', made.stdout).group(1)
-    addresses = [f'{number} = "127.0.0.1:{port}"\n' for number, port in enumerate(ports, 1)]
+    addresses = [f'{number} = "{host(number)}:{port}"\n' for number, port in enumerate(ports, 1)]
 
     def certificates(name):
         return f'[certificates]\nca = "certs/ca.pem"\ncert = "certs/{name}.pem"\nkey = "certs/{name}.key"\n'
 
     for number, port in enumerate(ports, 1):
-        head = f'cluster = "{cluster}"\nreplica = {number}\nlisten = "127.0.0.1:{port}"\ndata = "data-{number}"\nstate_machine = "kv"\n'
+        head = f'cluster = "{cluster}"\nreplica = {number}\nlisten = "{host(number)}:{port}"\ndata = "data-{number}"\nstate_machine = "kv"\n'
         peers = "".join(addresses[: max(REPLICAS, number)])
         (folder / f"replica-{number}.toml").write_text(f"{head}founders = {REPLICAS}\n[peers]\n{peers}{certificates(f'replica-{number}')}")
     (folder / "client.toml").write_text(f'cluster = "{cluster}"\n[replicas]\n{"".join(addresses[:REPLICAS])}{certificates("client")}')
