@@ -8,6 +8,7 @@ use std::net::UdpSocket;
 
 use quinn::udp::{Transmit, UdpSocketState};
 
+use crate::path::MTU_MIN;
 use crate::rate_limited_log::RateLimitedLog;
 use crate::socket_counters::packets_in;
 use crate::train_limits::TrainLimits;
@@ -61,8 +62,15 @@ impl Offload {
         let Err(error) = attempt(transmit).or_else(again) else {
             return Outcome::Sent;
         };
+        let to = transmit.destination;
         match error.raw_os_error() {
             Some(libc::EAGAIN) => return Outcome::NoRoom,
+            // Every call begins with a packet of this size.
+            Some(libc::EMSGSIZE) if transmit.contents.len() == usize::from(MTU_MIN) => {
+                self.log.warn(format!(
+                    "the interface towards {to} does not carry the {MTU_MIN} bytes of UDP that QUIC needs: raise its MTU to 1280"
+                ));
+            }
             // Probes find the size of packets that way, and closed ports are reported elsewhere.
             Some(libc::EMSGSIZE | libc::ECONNREFUSED) => {}
             // The queue of the interface is full, which is a loss like any other. To wait would hold up all other addresses.
@@ -80,7 +88,6 @@ impl Offload {
                 return Outcome::TrainRefused(packets as usize);
             }
             _ => {
-                let to = transmit.destination;
                 self.log.warn(format!(
                     "the system refuses to send a datagram to {to}: {error}"
                 ));
@@ -128,5 +135,22 @@ mod tests {
             _ => Ok(()),
         });
         assert_eq!(outcome, Outcome::Sent);
+    }
+
+    #[test]
+    fn a_packet_that_is_too_long_is_only_worth_a_warning_if_quic_has_none_shorter() {
+        let warns = [MTU_MIN, MTU_MIN + 1].map(|bytes| {
+            let offload = Offload::new(&UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
+            let packet = Transmit {
+                contents: &vec![0; bytes.into()],
+                segment_size: None,
+                ..train(1)
+            };
+            offload.send_by(&packet, |_| {
+                Err(io::Error::from_raw_os_error(libc::EMSGSIZE))
+            });
+            format!("{:?}", offload.log).contains("raise its MTU")
+        });
+        assert_eq!(warns, [true, false]);
     }
 }
