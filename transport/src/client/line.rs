@@ -28,7 +28,7 @@ use crate::version::Role;
 
 /// Bytes read before they are passed on.
 const READ_BYTES: usize = 1024 * 1024;
-/// By then, the first packet of a call has been repeated twice, and the next time is 300 ms away.
+/// A call repeats its first packet after 75 and 225 ms, and then not for 300 ms.
 const SILENT_AFTER: Duration = Duration::from_millis(200);
 /// How long to wait for a replica that is busy.
 const PATIENCE: Duration = Duration::from_millis(PATIENT_HANDSHAKE_MS);
