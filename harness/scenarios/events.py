@@ -127,6 +127,11 @@ def main():
     parser.add_argument("--repeat", type=int, default=1, help="rounds (default: 1)")
     parser.add_argument("--data", default="results", help="a folder on a real disk (default: results)")
     arguments = parser.parse_args()
+    for build in arguments.builds:
+        if not os.access(build, os.X_OK):
+            parser.error(f"{build} is no program: make it with `cargo build --release`")
+    if not os.path.isdir(arguments.data):
+        parser.error(f"{arguments.data} is no folder: make it, or give another one with --data")
     if os.geteuid() != 0:
         parser.error("run it as root: only root may have nft change packets")
     if INSIDE not in os.environ:
