@@ -3,7 +3,8 @@
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ pub struct GsoSocket {
     sending: UdpSocket,
     offload: Offload,
     /// quinn has one limit for all addresses, so it gets the lowest.
-    train_limits: Mutex<TrainLimits>,
+    packets_max: AtomicUsize,
     mtu_max: usize,
     batches: GsoBatches,
     counters: Arc<SocketCounters>,
@@ -52,7 +53,7 @@ impl GsoSocket {
         let offload = Offload::new(&sending)?;
         Ok(GsoSocket {
             inner: TokioRuntime.wrap_udp_socket(sending.try_clone()?)?,
-            train_limits: Mutex::new(offload.limits()),
+            packets_max: offload.limits().lowest().into(),
             offload,
             sending,
             mtu_max: usize::from(mtu_max),
@@ -66,10 +67,6 @@ impl GsoSocket {
         drops::count(&self.sending)
     }
 
-    fn train_limits(&self) -> MutexGuard<'_, TrainLimits> {
-        self.train_limits.lock().expect("nothing panics with it")
-    }
-
     fn send(&self, transmit: &Transmit) -> io::Result<()> {
         match self.offload.send(&self.sending, transmit) {
             Outcome::Sent => {}
@@ -80,8 +77,9 @@ impl GsoSocket {
             }
             Outcome::Refused => return Ok(()),
             Outcome::TrainRefused(packets) => {
-                self.train_limits()
-                    .note_refusal(transmit.destination, packets);
+                let mut limits = TrainLimits::new(self.packets_max.load(Relaxed));
+                limits.note_refusal(transmit.destination, packets);
+                self.packets_max.fetch_min(limits.lowest(), Relaxed);
                 return Ok(());
             }
         }
@@ -213,7 +211,7 @@ impl AsyncUdpSocket for GsoSocket {
 
     fn max_transmit_segments(&self) -> usize {
         let train = self.batches.packets_max();
-        self.train_limits().lowest().min(train)
+        self.packets_max.load(Relaxed).min(train)
     }
 
     /// Packets received together have at most 64 KiB. For each of 32 receive slots, quinn allocates this number times
