@@ -11,6 +11,7 @@ use super::dialling::Dialling;
 use super::orders::{Callee, Calling, Orders};
 use super::persistence::Persistence;
 use super::refusal::Refusal;
+use super::replica::Attempt;
 use super::shared::Shared;
 use crate::address::Address;
 use crate::handshake::{HandshakeError, Local};
@@ -73,7 +74,7 @@ impl Dialler {
                         () = until(&mut sought, |sought| !sought.contains(replica)) => None,
                     };
                     let Some((reason, refused)) = kept else {
-                        self.set_answering(false);
+                        self.note(Attempt::Open);
                         shared.left(replica);
                         self.persistence.reset();
                         continue;
@@ -117,7 +118,7 @@ impl Dialler {
     /// An attempt was given up. It may have succeeded a moment before, and then the clients would go on writing to a connection
     /// that is closed.
     fn abandon(&self) {
-        self.set_answering(false);
+        self.note(Attempt::Open);
         let has_succeeded = self.clients.lock().replica(self.replica).up.is_some();
         if has_succeeded {
             self.clients.left(self.replica);
@@ -174,10 +175,8 @@ impl Dialler {
         self.clients.lock().search.is_told_of(self.replica)
     }
 
-    fn set_answering(&self, is_answering: bool) {
-        let mut core = self.clients.lock();
-        let state = core.replica(self.replica);
-        (state.is_answering, state.is_silent) = (is_answering, false);
+    fn note(&self, attempt: Attempt) {
+        self.clients.lock().replica(self.replica).attempt = attempt;
     }
 
     fn leads(&self) -> bool {
@@ -232,7 +231,7 @@ impl Dialler {
         addresses.sort_by_key(|address| Some(*address) != reached);
         for address in addresses {
             let dialled = self.dial_at(address).await;
-            self.set_answering(false);
+            self.note(Attempt::Open);
             self.persistence
                 .doubt(matches!(dialled, Err(HandshakeError::Absent)));
             match dialled {
@@ -262,7 +261,7 @@ impl Dialler {
                 Err(error) if error.is_answer_to_inquiry() => from_other_port = false,
                 ended => return ended,
             }
-            self.set_answering(true);
+            self.note(Attempt::Answered);
         }
         self.call(address, &self.dialling.handshake, from_other_port)
             .await

@@ -151,7 +151,8 @@ impl Line {
     /// Tells the clients whether a call that has `lasted` so long should begin again when its replica is said to lead.
     pub fn report_silence(&self, quic: &Connection, lasted: Duration) {
         let is_silent = lasted >= SILENT_AFTER && quic.stats().udp_rx.datagrams == 0;
-        self.clients.lock().replica(self.replica).is_silent = is_silent;
+        let mut clients = self.clients.lock();
+        clients.replica(self.replica).note_silence(is_silent);
     }
 
     /// TLS is done: opens the stream and says Hello. Returns how long the answer may take.

@@ -49,10 +49,19 @@ pub struct ReplicaState {
     pub wanted: Arc<Notify>,
     /// It was told so since the last attempt failed.
     pub is_wanted: bool,
-    /// It has answered the attempt that is under way.
-    pub is_answering: bool,
-    /// It has left that attempt unanswered for so long that its packets are only repeated rarely.
-    pub is_silent: bool,
+    pub attempt: Attempt,
+}
+
+/// What has come of the attempt to connect that is under way.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Attempt {
+    /// Nothing yet, or there is none.
+    #[default]
+    Open,
+    /// Nothing, for so long that its packets are only repeated rarely.
+    Silent,
+    /// The replica has answered the inquiry that precedes the handshake.
+    Answered,
 }
 
 impl ReplicaState {
@@ -91,7 +100,20 @@ impl ReplicaState {
 
     /// Whether a new attempt would reach it sooner than what its task is doing.
     pub fn needs_call(&self) -> bool {
-        (self.is_missed() || self.is_silent && self.up.is_none()) && !self.is_answering
+        match self.attempt {
+            Attempt::Open => self.is_missed(),
+            Attempt::Silent => self.is_missed() || self.up.is_none(),
+            Attempt::Answered => false,
+        }
+    }
+
+    /// Notes whether the packets of the call that is under way are only repeated rarely.
+    pub fn note_silence(&mut self, is_silent: bool) {
+        self.attempt = match (self.attempt, is_silent) {
+            (Attempt::Answered, _) => Attempt::Answered,
+            (_, true) => Attempt::Silent,
+            (_, false) => Attempt::Open,
+        };
     }
 
     pub fn disconnected(&mut self, reason: String, refused: Refusal) {

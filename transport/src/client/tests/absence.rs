@@ -186,6 +186,20 @@ async fn news_of_a_leader_does_not_interrupt_a_call_that_it_answers() {
     assert!(process.calls().await.is_empty() && !handshake.answered.is_closed());
 }
 
+#[tokio::test]
+async fn news_of_a_leader_begins_its_first_call_again_only_if_that_is_silent() {
+    for is_silent in [false, true] {
+        let process = Process::new(1);
+        let clients = &process.clients[0].0;
+        let first = process.calls().await.pop().expect("it calls");
+        clients.lock().replica(REPLICA).note_silence(is_silent);
+        clients.hear(ballot(2), REPLICA);
+        let calls = process.calls().await;
+        assert_eq!(calls.len(), usize::from(is_silent));
+        assert_eq!(first.answered.is_closed(), is_silent);
+    }
+}
+
 /// Until then, the queries of its clients go to the leader.
 #[tokio::test]
 async fn a_spare_connection_that_outlasts_a_report_is_replaced() {

@@ -99,8 +99,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "transport/src/client/replica.rs",
-            "«!self.is_answering»",
-            "true",
+            "Attempt::Answered => «false»",
+            "self.is_missed()",
         )],
     ),
     Bug::blind(
