@@ -333,4 +333,24 @@ mod tests {
         let wait = tokio::time::timeout(Duration::from_secs(10), sockets.ready());
         wait.await.expect("nothing else could end it");
     }
+
+    #[tokio::test]
+    async fn trains_end_for_all_replicas_once_the_kernel_has_refused_one() {
+        let orders = Arc::default();
+        let socket = bind(true, &orders).expect("a free port");
+        let mut sockets = Sockets::new(Some(socket), None, &orders);
+        let replica = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+        // No kernel takes so many packets at once.
+        let transmit = Transmit {
+            destination: replica.local_addr().expect("bound"),
+            ecn: None,
+            size: 1_000,
+            segment_size: Some(1),
+            src_ip: None,
+        };
+        assert!(sockets.packets_max() > 1);
+        sockets.post(0, transmit, vec![0; 1_000]);
+        sockets.flush();
+        assert_eq!(sockets.packets_max(), 1);
+    }
 }
