@@ -68,6 +68,11 @@ impl GsoSocket {
     }
 
     fn send(&self, transmit: &Transmit) -> io::Result<()> {
+        // Some firewalls drop every packet that offers ECN, and quinn would offer it for ever.
+        let transmit = &Transmit {
+            ecn: None,
+            ..*transmit
+        };
         match self.offload.send(&self.sending, transmit) {
             Outcome::Sent => {}
             // The runtime has to see for itself that there is no room, or it would not wait for some.
@@ -266,6 +271,11 @@ mod tests {
         }
     }
 
+    fn any_socket() -> Arc<GsoSocket> {
+        let socket = GsoSocket::bind(([127, 0, 0, 1], 0).into(), 1_452, Arc::default());
+        Arc::new(socket.expect("a free port"))
+    }
+
     /// The same as quinn does, once the runtime knows that the socket has room.
     async fn send(socket: &Arc<GsoSocket>, transmit: &Transmit<'_>) {
         loop {
@@ -303,11 +313,35 @@ mod tests {
     #[tokio::test]
     async fn an_address_that_the_kernel_refuses_does_not_end_the_trains() {
         let port_zero = SocketAddr::from(([127, 0, 0, 1], 0));
-        let socket = GsoSocket::bind(port_zero, 1_452, Arc::default());
-        let socket = Arc::new(socket.expect("a free port"));
+        let socket = any_socket();
         let before = socket.max_transmit_segments();
         send(&socket, &train(port_zero, &[0; 200], 100)).await;
         assert_eq!(socket.max_transmit_segments(), before);
+    }
+
+    /// No kernel takes so many packets at once, which it says as it does on a route through IPsec.
+    #[tokio::test]
+    async fn trains_end_if_one_is_refused_whose_packets_can_leave_alone() {
+        let (socket, receiver) = (any_socket(), any_socket());
+        let to = receiver.local_addr().expect("bound");
+        assert!(socket.max_transmit_segments() > 1);
+        send(&socket, &train(to, &[0; 1_000], 1)).await;
+        assert_eq!(socket.max_transmit_segments(), 1);
+    }
+
+    #[tokio::test]
+    async fn no_packet_offers_ecn() {
+        let (socket, receiver) = (any_socket(), any_socket());
+        let offering = Transmit {
+            ecn: Some(quinn::udp::EcnCodepoint::Ect0),
+            ..train(receiver.local_addr().expect("bound"), &[0; 100], 100)
+        };
+        send(&socket, &offering).await;
+        let (mut packet, mut arrived) = ([0; 100], [RecvMeta::default()]);
+        let buffers = &mut [IoSliceMut::new(&mut packet)];
+        let arrival = std::future::poll_fn(|it| receiver.poll_recv(it, buffers, &mut arrived));
+        assert_eq!(arrival.await.expect("a packet"), 1);
+        assert_eq!(arrived[0].ecn, None);
     }
 
     #[tokio::test]
