@@ -150,7 +150,7 @@ pub enum BackendChoice {
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 #[serde(rename_all = "lowercase")]
 pub enum DriverChoice {
-    /// The event loop of the replica itself, through io_uring where the kernel allows it, otherwise like own
+    /// The event loop of the replica itself, which receives through io_uring where the kernel allows it, otherwise like own
     #[default]
     Uring,
     /// The event loop of the replica itself, with recvmmsg and sendmmsg

@@ -270,7 +270,7 @@ impl World {
                         self.elsewhere.extend(datagrams.map(<[u8]>::to_vec));
                     }
                 }
-                trains.remove(u64::MAX);
+                trains.remove(trains.first().len());
             }
             if has_ended {
                 return;

@@ -1,10 +1,9 @@
 //! Trains for any number of addresses, in the form in which the kernel takes them with one system call.
 //!
-//! The unsafe code of this file relies on the following. A header points into its entry of `parts`, which is neither moved nor
-//! changed until the headers are made anew, and into the contents of a train. A [`Batch`] borrows both.
+//! The unsafe code of this file relies on the following. A header points into its entry of `parts` and into the contents of a train.
+//! [`Batch::send`] borrows both from when it makes the headers until the kernel has read them.
 #![allow(unsafe_code)]
 
-use std::marker::PhantomData;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
 use socket2::SockAddr;
@@ -13,20 +12,17 @@ use super::ancillary::{self, CONTROL_BYTES};
 use super::trains::Train;
 
 /// The maximum number of trains in a batch.
-pub const BATCH_MAX: usize = u64::BITS as usize;
+pub const BATCH_MAX: usize = 64;
 
-/// The trains of a batch that have left: bit `n` stands for the `n`th one.
-pub type Sent = u64;
-
-/// Memory for batches, which is used again.
+/// The memory for the headers of trains, which is used again.
 #[derive(Default)]
-pub struct BatchRoom {
+pub struct Batch {
     parts: Vec<Parts>,
     headers: Vec<libc::mmsghdr>,
 }
 
-// SAFETY: the pointers are only followed through a batch, which makes them anew.
-unsafe impl Send for BatchRoom {}
+// SAFETY: the pointers are only followed in the call that has made them.
+unsafe impl Send for Batch {}
 
 struct Parts {
     name: SockAddr,
@@ -34,15 +30,9 @@ struct Parts {
     control: [u8; CONTROL_BYTES],
 }
 
-/// Headers that are valid for as long as this exists.
-pub struct Batch<'a> {
-    headers: &'a mut [libc::mmsghdr],
-    trains: PhantomData<&'a [Train]>,
-}
-
-impl BatchRoom {
-    /// Describes up to [`BATCH_MAX`] trains.
-    pub fn batch<'a>(&'a mut self, trains: &'a [Train]) -> Batch<'a> {
+impl Batch {
+    /// Sends up to [`BATCH_MAX`] trains with `sendmmsg`, which stops at the first one that fails. Returns how many have left.
+    pub fn send(&mut self, socket: BorrowedFd<'_>, trains: &[Train]) -> usize {
         assert!(trains.len() <= BATCH_MAX, "too many trains");
         self.parts.clear();
         self.parts.extend(trains.iter().map(|train| {
@@ -69,23 +59,9 @@ impl BatchRoom {
             header.msg_iovlen = 1;
             self.headers.push(message);
         }
-        Batch {
-            headers: &mut self.headers,
-            trains: PhantomData,
-        }
-    }
-}
-
-impl Batch<'_> {
-    pub fn headers(&self) -> impl ExactSizeIterator<Item = &libc::msghdr> {
-        self.headers.iter().map(|message| &message.msg_hdr)
-    }
-
-    /// Sends with `sendmmsg`, which stops at the first train that fails.
-    pub fn send(self, socket: BorrowedFd<'_>) -> Sent {
         let (headers, count) = (self.headers.as_mut_ptr(), self.headers.len() as u32);
         // SAFETY: the headers are valid (see above), and the kernel only writes their lengths.
         let sent = unsafe { libc::sendmmsg(socket.as_raw_fd(), headers, count, 0) };
-        (0..sent).map(|nth| 1 << nth).sum()
+        usize::try_from(sent).unwrap_or(0)
     }
 }

@@ -12,7 +12,7 @@ use quinn::udp::{self, RecvMeta, UdpSocketState};
 use quinn_proto::{EcnCodepoint, Transmit};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::batch::{BatchRoom, Sent};
+use super::batch::Batch;
 use super::received::Received;
 use super::refusals;
 use super::trains::{Train, Trains};
@@ -31,9 +31,6 @@ pub const LONG_TRAIN_BYTES: usize = TRAIN_BYTES_MAX / 2;
 pub const TRAINS: usize = 16;
 /// A datagram, and a call that receives, count as at least so many bytes towards a limit. Empty ones take time as well.
 const DATAGRAM_BYTES_MIN: usize = 1_200;
-/// So many batches bypass the ring after the socket was full. A ring tries each train by itself, so one could take the room that the one
-/// before it has just missed, and QUIC would take that one for lost.
-const ORDERED_BATCHES: u16 = 10_000;
 /// The number of events that may end a sleep, beside datagrams.
 pub const EVENTS: usize = 2;
 
@@ -47,19 +44,17 @@ pub struct DatagramSocket {
     /// The kernel may have reports about datagrams that were refused.
     has_reports: bool,
     trains: Trains,
-    batches: BatchRoom,
+    batch: Batch,
     /// There was no room for what waits to be sent.
     is_blocked: bool,
-    /// How many of the [`ORDERED_BATCHES`] remain.
-    ordered_batches: u16,
     /// System calls beside those of a ring.
     plain_calls: u64,
     counters: Arc<SocketCounters>,
 }
 
-/// How the kernel is asked.
+/// How the kernel is asked for what has arrived. Trains always leave by `sendmmsg`, which costs less than a ring does.
 enum Calls {
-    /// With `recvmmsg`, `sendmmsg` and `ppoll`. This is room for [`TRAINS`] trains.
+    /// With `recvmmsg` and `ppoll`. This is room for [`TRAINS`] trains.
     Plain(Box<[u8]>),
     Ring(Box<Ring>),
 }
@@ -99,15 +94,14 @@ impl DatagramSocket {
             calls: Calls::Plain(vec![0; TRAINS * TRAIN_BYTES_MAX].into()),
             has_reports: false,
             trains: Trains::default(),
-            batches: BatchRoom::default(),
+            batch: Batch::default(),
             is_blocked: false,
-            ordered_batches: 0,
             plain_calls: 0,
             counters,
         })
     }
 
-    /// Receives, sends and sleeps through io_uring from now on. If that fails, everything remains as it was.
+    /// Receives and sleeps through io_uring from now on. If that fails, everything remains as it was.
     pub fn use_ring(&mut self) -> io::Result<()> {
         self.calls = Calls::Ring(Box::new(Ring::new(self.socket.as_fd())?));
         Ok(())
@@ -289,42 +283,31 @@ impl DatagramSocket {
         }
     }
 
-    /// Sends the first trains with one system call, whatever their addresses. Those that fail are tried alone, which finds
-    /// out why.
+    /// Sends the first trains with one system call, whatever their addresses. If one fails, it is tried alone, which finds
+    /// out why. Those after it wait for the next call.
     fn send_batch(&mut self) {
         let trains = self.trains.first();
-        let batch = self.batches.batch(trains);
-        let mut gone = match &mut self.calls {
-            Calls::Ring(ring) if self.ordered_batches == 0 => ring.send(&batch),
-            Calls::Ring(_) | Calls::Plain(_) => {
-                self.plain_calls += 1;
-                batch.send(self.socket.as_fd())
-            }
-        };
-        let mut packets = 0;
-        for (nth, train) in trains.iter().enumerate() {
-            if gone & 1 << nth != 0 {
-                packets += packets_in(train.transmit.size, train.transmit.segment_size);
-            } else if !self.is_blocked {
-                // The error may be that of an earlier datagram.
-                self.has_reports = true;
-                let outcome = self.send_alone(train);
-                if let Outcome::TrainRefused(packets) = outcome {
-                    self.train_limits
-                        .note_refusal(train.transmit.destination, packets);
-                }
-                self.is_blocked = outcome == Outcome::NoRoom;
-                gone |= Sent::from(!self.is_blocked) << nth;
-            }
+        self.plain_calls += 1;
+        let mut gone = self.batch.send(self.socket.as_fd(), trains);
+        if gone > 0 {
+            let transmits = trains[..gone].iter().map(|train| &train.transmit);
+            let packets = transmits.map(|it| packets_in(it.size, it.segment_size));
+            self.counters.note_sent(packets.sum());
         }
-        if packets > 0 {
-            self.counters.note_sent(packets);
+        if let Some(failed) = trains.get(gone) {
+            // The error may be that of an earlier datagram.
+            self.has_reports = true;
+            let outcome = self.send_alone(failed);
+            if let Outcome::TrainRefused(packets) = outcome {
+                self.train_limits
+                    .note_refusal(failed.transmit.destination, packets);
+            }
+            self.is_blocked = outcome == Outcome::NoRoom;
+            gone += usize::from(!self.is_blocked);
         }
         self.trains.remove(gone);
-        self.ordered_batches = self.ordered_batches.saturating_sub(1);
         if self.is_blocked {
             self.counters.note_no_room();
-            self.ordered_batches = ORDERED_BATCHES;
         }
     }
 

@@ -3,7 +3,7 @@
 
 use quinn_proto::Transmit;
 
-use super::batch::{BATCH_MAX, Sent};
+use super::batch::BATCH_MAX;
 use crate::gso::GSO_BYTES_MAX;
 
 /// The number of recent trains that a datagram may join. Packets of different connections differ by a few bytes,
@@ -73,18 +73,13 @@ impl Trains {
         &self.waiting[..self.waiting.len().min(BATCH_MAX)]
     }
 
-    /// These of the first trains have left. The others keep their order.
-    pub fn remove(&mut self, mut gone: Sent) {
+    /// So many of the first trains have left.
+    pub fn remove(&mut self, gone: usize) {
         let mut waiting = std::mem::take(&mut self.waiting);
-        waiting.retain_mut(|train| {
-            let stays = gone & 1 == 0;
-            gone >>= 1;
-            if !stays {
-                self.waiting_bytes -= train.transmit.size;
-                self.recycle(std::mem::take(&mut train.contents));
-            }
-            stays
-        });
+        for train in waiting.drain(..gone) {
+            self.waiting_bytes -= train.transmit.size;
+            self.recycle(train.contents);
+        }
         self.waiting = waiting;
     }
 }
@@ -168,9 +163,9 @@ mod tests {
             trains.add(transmit, contents, 64);
         }
         assert_eq!(trains.first().len(), BATCH_MAX);
-        trains.remove(!0b1010);
+        trains.remove(BATCH_MAX - 2);
         let ports: Vec<u16> = sent(&mut trains).iter().map(|(port, ..)| *port).collect();
-        assert_eq!(ports, [1, 3, 64, 65]);
+        assert_eq!(ports, [62, 63, 64, 65]);
     }
 
     #[test]
@@ -193,7 +188,7 @@ mod tests {
                 trains.add(transmit, contents, 64)
             });
             assert_eq!(added, Some(expected));
-            trains.remove(Sent::MAX);
+            trains.remove(expected.into());
         }
     }
 }

@@ -5,7 +5,6 @@
 //! - A buffer belongs to the kernel from [`Buffers::provide`] until a completion names it. Nothing else touches it meanwhile.
 //! - The request that receives uses [`Buffers`] and `pattern`, which never move. They are freed after its last completion,
 //!   or never.
-//! - Trains are sent without waiting for room, and [`Ring::send`] returns only when each of them has its completion.
 #![allow(unsafe_code)]
 
 use std::collections::VecDeque;
@@ -20,7 +19,6 @@ use io_uring::types::{BufRingEntry, Fd, RecvMsgOut, SubmitArgs, Timespec};
 use io_uring::{IoUring, cqueue, opcode, squeue};
 
 use super::ancillary::{CONTROL_BYTES, Envelope};
-use super::batch::{BATCH_MAX, Batch, Sent};
 use super::received::Received;
 use super::socket::{EVENTS, LONG_TRAIN_BYTES, TRAIN_BYTES_MAX, TRAINS};
 
@@ -32,8 +30,11 @@ pub const LONG_TRAINS: usize = 4;
 /// After this time the kernel is asked again to end the request that receives.
 const CANCEL_WAIT: Duration = Duration::from_millis(10);
 
-/// The user data of requests. Trains have their number in the batch.
-const RECEIVE: u64 = BATCH_MAX as u64;
+/// The ring has room for so many requests, and for twice as many completions. Each buffer may have one, and so may each other request.
+const REQUESTS_MAX: u32 = 2 * TRAINS as u32;
+
+/// The user data of requests.
+const RECEIVE: u64 = 0;
 const CANCEL: u64 = RECEIVE + 1;
 const ROOM: u64 = CANCEL + 1;
 const FIRST_EVENT: u64 = ROOM + 1;
@@ -50,9 +51,6 @@ pub struct Ring {
     events: [Event; EVENTS],
     /// Whether the socket has room to send.
     room: Event,
-    /// Of the current batch: the trains without a completion, and those that have left.
-    sending: usize,
-    sent: Sent,
     pub system_calls: u64,
 }
 
@@ -73,7 +71,7 @@ impl Ring {
         let mut builder = IoUring::builder();
         // Arrivals are taken in with the next system call, instead of interrupting a turn.
         builder.setup_coop_taskrun().setup_taskrun_flag();
-        let ring = builder.setup_submit_all().build(2 * BATCH_MAX as u32)?;
+        let ring = builder.setup_submit_all().build(REQUESTS_MAX)?;
         let socket = socket.try_clone_to_owned()?;
         // SAFETY: it consists of integers and pointers.
         let mut pattern: Box<libc::msghdr> = Box::new(unsafe { std::mem::zeroed() });
@@ -89,8 +87,6 @@ impl Ring {
             arrived: VecDeque::new(),
             events: Default::default(),
             room: Event::Unwatched,
-            sending: 0,
-            sent: 0,
             system_calls: 0,
         };
         // A kernel that has all of the above may still refuse the request. It is ended again, since another thread may use the ring.
@@ -124,27 +120,6 @@ impl Ring {
     pub fn has_arrived(&mut self) -> bool {
         self.reap();
         !self.arrived.is_empty() || !self.is_receiving || self.ring.submission().taskrun()
-    }
-
-    /// Sends as many of the trains as the kernel takes at once.
-    pub fn send(&mut self, batch: &Batch<'_>) -> Sent {
-        (self.sending, self.sent) = (batch.headers().len(), 0);
-        for (nth, header) in (0..).zip(batch.headers()) {
-            let send = opcode::SendMsg::new(Fd(self.socket.as_raw_fd()), header);
-            let send = send.flags(libc::MSG_DONTWAIT as u32).build();
-            // SAFETY: the batch is borrowed until all completions have come (see above).
-            unsafe { self.push(&send.user_data(nth)) };
-        }
-        while self.sending > 0 {
-            // To go on would leave the kernel with pointers to memory that is no longer borrowed.
-            if let Err(error) = self.enter(1, None) {
-                let why = format!("io_uring has failed: {error}; set transport.driver = \"own\"");
-                // A line for the log would still be in its queue when the process ends. That of a panic is written first.
-                let _ = std::panic::catch_unwind(|| panic!("{why}"));
-                std::process::abort();
-            }
-        }
-        self.sent
     }
 
     /// The next sleep also ends when the socket has room to send.
@@ -255,10 +230,6 @@ impl Ring {
                 }
                 CANCEL => {}
                 ROOM => self.room = Event::Ready,
-                nth @ ..RECEIVE => {
-                    self.sending -= 1;
-                    self.sent |= Sent::from(result >= 0) << nth;
-                }
                 event => self.events[(event - FIRST_EVENT) as usize] = Event::Ready,
             }
         }

@@ -437,7 +437,7 @@ fn room_in_a_full_socket_ends_a_sleep_and_what_waited_leaves_in_order() {
             socket
         });
         let (mut socket, began) = (filling.join().expect("it is sound"), Instant::now());
-        assert!(socket.is_blocked(), "the ring has sent something");
+        assert!(socket.is_blocked(), "something has left");
         for _ in 0..3 {
             socket.sleep(PATIENCE, [None; EVENTS]).expect("it sleeps");
             assert!(began.elapsed() < PATIENCE, "nothing has woken it");

@@ -141,8 +141,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "transport/src/driver/batch.rs",
-            "«(0..sent).map(|nth| 1 << nth).sum()»",
-            "(0..if sent > 0 { count } else { 0 }).map(|nth| 1u64 << nth).sum::<Sent>()",
+            "«usize::try_from(sent).unwrap_or(0)»",
+            "if sent > 0 { trains.len() } else { 0 }",
         )],
     ),
     Bug::tested(
