@@ -126,6 +126,22 @@ fn an_interrupted_run_ends_its_processes_and_removes_its_data() {
 }
 
 #[test]
+fn a_limit_on_file_sizes_ends_a_run_with_a_message_and_without_its_data() {
+    let out = directory();
+    let ended = std::process::Command::new("sh")
+        .args(["-c", "ulimit -f 512 && exec \"$0\" \"$@\""])
+        .arg(env!("CARGO_BIN_EXE_synod"))
+        .args(["run", "--seconds", "1", "--name", "test", "--out"])
+        .arg(out.path())
+        .output()
+        .expect("a shell");
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(ended.status.code(), Some(1), "{said}");
+    assert!(said.contains("raise `ulimit -f`"), "{said}");
+    assert!(!out.path().join("test/data").exists());
+}
+
+#[test]
 fn a_closed_terminal_ends_a_run_like_an_interruption_at_any_moment() {
     for moment in ["test/data", "test/data/replica-1/identity", "test/load.log"] {
         let out = directory();

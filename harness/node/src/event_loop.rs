@@ -77,10 +77,7 @@ pub const RETIRE_MIN: Duration = Duration::from_secs(1);
 pub(crate) fn catch_signals() -> anyhow::Result<()> {
     // "Read the certificates again", which is done elsewhere, and may come before that is ready.
     drop(signal(SignalKind::hangup())?);
-    // A limit on file sizes is an error of the write that meets it, reported like a full disk; the signal would end the
-    // process without a word.
-    let file_size_limit = SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw());
-    drop(signal(file_size_limit)?);
+    synod_process::interrupt::outlive_file_size_limit()?;
     Ok(())
 }
 

@@ -62,9 +62,17 @@ pub fn usage(message: impl fmt::Display) -> anyhow::Error {
 pub fn report(error: &anyhow::Error) -> ExitCode {
     let code = exit_code(error);
     if code != EXIT_READER_GONE {
-        complain(&one_line(&describe(error)));
+        complain(&(one_line(&describe(error)) + remedy(error)));
     }
     ExitCode::from(code)
+}
+
+/// For an error of the system whose own words don't tell what to do.
+fn remedy(error: &anyhow::Error) -> &'static str {
+    match error.downcast_ref().map(io::Error::kind) {
+        Some(io::ErrorKind::FileTooLarge) => "; raise `ulimit -f`",
+        _ => "",
+    }
 }
 
 /// What a process ends with that fails like this.

@@ -76,6 +76,7 @@ fn start() -> anyhow::Result<Heard> {
         };
         runtime.block_on(async {
             let signals = (|| {
+                outlive_file_size_limit()?;
                 // A process that is started with SIGHUP ignored (`nohup`) is meant to outlive its terminal.
                 let hangup = match ignores_hangup() {
                     true => None,
@@ -108,6 +109,12 @@ fn start() -> anyhow::Result<Heard> {
         .context("the thread for signals ended")?
         .context("signals can't be heard")?;
     Ok(heard)
+}
+
+/// From now on, a limit on file sizes is an error of the write that meets it. Its signal would end the process without a word.
+/// Needs a runtime.
+pub fn outlive_file_size_limit() -> std::io::Result<()> {
+    signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw())).map(drop)
 }
 
 /// Whether this process runs under `nohup`. `SigIgn` has a bit for each ignored signal; the lowest one is SIGHUP's.
