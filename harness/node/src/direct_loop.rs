@@ -122,7 +122,9 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
             #[cfg(feature = "slowdown")]
             slowdown.pause();
             let deadline = self.node.deadline();
-            let spinning = self.idle_spin.start(self.clock.now(), deadline);
+            let spinning =
+                self.idle_spin
+                    .start(self.clock.now(), deadline, self.node.is_waited_for());
             let has_news = spinning.is_some_and(|spinning| self.spin(spinning));
             if end_at.is_some_and(|at| self.node.has_retired() || Instant::now() >= at) {
                 return Ok(Ending::Retired);
@@ -146,19 +148,13 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
         }
     }
 
-    /// Stays awake for a moment, until there is news or somebody else wants the core. Returns whether the disk has news that needs a
+    /// Stays awake for a moment, until there is news or the spin is over. Returns whether the disk has news that needs a
     /// turn: it may have been taken before its event was set.
     fn spin(&mut self, spinning: Spinning) -> bool {
         loop {
-            let has_news = self.node.has_news();
-            let is_awaited = has_news && self.node.awaits_disk();
-            // Without busy polling, a leader that has written sleeps until the others have.
-            let is_done = if self.idle_spin.is_busy_poll() {
-                is_awaited
-            } else {
-                has_news
-            };
-            if is_done || self.node.has_datagrams() || !self.idle_spin.goes_on(&spinning) {
+            // A leader whose own disk is the first to have finished has nothing to do yet.
+            let is_awaited = self.node.has_news() && self.node.awaits_disk();
+            if is_awaited || self.node.has_datagrams() || !self.idle_spin.goes_on(&spinning) {
                 return is_awaited;
             }
         }
@@ -300,6 +296,10 @@ mod tests {
             self.turns.load(SeqCst) <= self.news
         }
 
+        fn is_waited_for(&self) -> bool {
+            true
+        }
+
         async fn close(self) {}
     }
 
@@ -405,24 +405,13 @@ mod tests {
     }
 
     #[test]
-    fn news_on_which_nothing_depends_needs_no_turn() {
-        let (mut turning, _) = counting(3, false, Duration::from_micros(1));
-        turning.idle_spin.note(Time(0), &[]);
-        let spinning = turning
-            .idle_spin
-            .start(Time(0), Time(1_000))
-            .expect("it was active");
-        assert!(!turning.spin(spinning));
-    }
-
-    #[test]
-    fn such_news_does_not_end_busy_polling() {
+    fn news_on_which_nothing_depends_needs_no_turn_and_ends_no_spin() {
         let budget = Duration::from_millis(5);
         let (mut turning, _) = counting(3, false, budget);
         let began = Instant::now();
         turning.idle_spin = IdleSpin::new(budget, true);
         turning.idle_spin.note(Time(0), &[]);
-        let spinning = turning.idle_spin.start(Time(0), Time(u64::MAX));
+        let spinning = turning.idle_spin.start(Time(0), Time(u64::MAX), true);
         assert!(!turning.spin(spinning.expect("it was active")));
         assert!(began.elapsed() >= budget);
     }

@@ -30,6 +30,9 @@ pub trait Node {
     /// Whether something happened since the last turn that is not in the inbox, so that another one is due.
     fn has_news(&mut self) -> bool;
 
+    /// Whether a command waits for its next turn: it leads and a value is not chosen yet, or it follows and writes.
+    fn is_waited_for(&self) -> bool;
+
     /// Returns when something happened that neither the inbox nor the disk's event tells of.
     fn woken(&self) -> impl Future<Output = ()> {
         pending()
@@ -157,7 +160,9 @@ impl<N: Node> EventLoop<N> {
             }
             // Everything that is ready now comes in before the next turn, so that batches grow under load.
             tokio::task::yield_now().await;
-            if let Some(spinning) = self.idle_spin.start(self.clock.now(), self.node.deadline()) {
+            let (now, deadline) = (self.clock.now(), self.node.deadline());
+            if let Some(spinning) = (self.idle_spin).start(now, deadline, self.node.is_waited_for())
+            {
                 self.spin(spinning).await;
             }
             tokio::select! {
@@ -172,7 +177,7 @@ impl<N: Node> EventLoop<N> {
         }
     }
 
-    /// Stays awake for a moment, until there is news or somebody else wants the core.
+    /// Stays awake for a moment, until there is news or the spin is over.
     async fn spin(&mut self, spinning: Spinning) {
         while self.inbox.is_empty() && !self.node.has_news() && self.idle_spin.goes_on(&spinning) {
             tokio::task::yield_now().await;

@@ -109,6 +109,7 @@ mod links;
 #[doc(hidden)]
 pub mod listener;
 mod local;
+mod losses;
 #[doc(hidden)]
 pub mod member;
 pub mod metrics;

@@ -8,7 +8,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use synod_engine::config::Config;
 use synod_engine::driver::Driver;
-use synod_engine::ids::{Ballot, Incarnation, Time};
+use synod_engine::ids::Time;
 use synod_engine::message::SnapshotInfo;
 use synod_engine::recovery::{Hole, Recovery};
 use synod_engine::seams::{Arrival, Network, StateMachine};
@@ -31,6 +31,7 @@ use crate::event_loop::{Node, Opened, RETIRE_MIN};
 use crate::exposition::{self, Scrapes};
 use crate::late_notice::LateNotice;
 use crate::leader_log::LeaderLog;
+use crate::losses::warn_of_losses;
 use crate::metrics;
 use crate::readiness;
 use crate::replica_config::ReplicaConfig;
@@ -271,6 +272,14 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         self.driver.has_durable_news()
     }
 
+    fn is_waited_for(&self) -> bool {
+        let replica = self.driver.replica();
+        match replica.leads() {
+            true => replica.in_flight_slots() > 0,
+            false => replica.appended() > replica.durable(),
+        }
+    }
+
     fn retire(&mut self, now: Time) {
         match self.driver.hand_over(now, None) {
             Ok(to) => {
@@ -431,41 +440,6 @@ impl<N: Network, M: StateMachine> Member<N, M> {
             )));
         }
         Ok(())
-    }
-}
-
-/// Says what this replica lost, and what that means until it is repaired.
-fn warn_of_losses(replica: &synod_engine::replica::Replica) {
-    if replica.slots_missing() > 0 {
-        tracing::warn!(
-            "records of up to {} slots after slot {} are lost: they are fetched from the peers, and this replica \
-             promises nothing to a new leader until they are here",
-            replica.slots_missing(),
-            replica.commit_index()
-        );
-        if replica.config().voters.len() == 1 {
-            tracing::warn!(
-                "no other replica is known to vote: unless one was added since, nobody has these slots, and this \
-                 replica will not serve until its data directory is restored from a backup"
-            );
-        }
-    }
-    let config = replica.config();
-    if !config.voters.contains(config.replica) {
-        tracing::warn!(
-            "this replica is no member of the cluster: it follows and has no vote until `synod admin add {}`",
-            config.replica.0
-        );
-    } else if replica.incarnation() != Incarnation::FOUNDING && replica.promised() == Ballot::ZERO {
-        tracing::warn!(
-            "the disk of this replica is new: it has no vote until the leader and a quorum of the others have \
-             readmitted it"
-        );
-    } else if replica.promised() == Ballot::ZERO && config.voters.len() > 1 {
-        tracing::info!(
-            "the disk of this replica is empty: a new cluster begins when all replicas have answered, or some \
-             seconds later with a quorum"
-        );
     }
 }
 

@@ -49,6 +49,7 @@ pub struct Replica<P, M> {
     wal: FileWal,
     network: PeerNetwork,
     out: Output,
+    appended: Lsn,
     durable: Lsn,
     /// Whether this replica served clients when the last turn ended.
     serving: bool,
@@ -99,6 +100,7 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
             wal,
             network,
             out: Output::new(last),
+            appended: last,
             durable: last,
             serving: false,
             announced: Leadership::UNKNOWN,
@@ -424,6 +426,7 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
         self.network.flush_peers();
         for (lsn, record) in &self.out.records {
             self.wal.append(*lsn, record);
+            self.appended = *lsn;
         }
         self.wal.submit();
         for (_, record) in self.out.records.drain(..) {
@@ -452,6 +455,10 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
     fn has_news(&mut self) -> bool {
         let durable = self.wal.durable();
         durable.map_or(true, |durable| durable > self.durable) || self.protocol.has_news()
+    }
+
+    fn is_waited_for(&self) -> bool {
+        !self.in_flight.is_empty() || self.appended > self.durable
     }
 
     fn woken(&self) -> impl Future<Output = ()> {
