@@ -121,20 +121,19 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
             }
             #[cfg(feature = "slowdown")]
             slowdown.pause();
-            let deadline = self.node.deadline();
-            let spinning =
-                self.idle_spin
-                    .start(self.clock.now(), deadline, self.node.is_waited_for());
+            let (now, deadline) = (self.clock.now(), self.node.deadline());
+            let spinning = (self.idle_spin).start(now, deadline, self.node.is_waited_for());
             let has_news = spinning.is_some_and(|spinning| self.spin(spinning));
             if end_at.is_some_and(|at| self.node.has_retired() || Instant::now() >= at) {
                 return Ok(Ending::Retired);
             }
-            let until = match has_news {
-                true => Instant::now(),
-                false => self.clock.instant_at(deadline),
-            };
+            if has_news {
+                // An answer waits, so the event is reset later. Nothing is received meanwhile, so the writes come to an end.
+                woken = Woken::BY_DISK;
+                continue;
+            }
+            let until = self.clock.instant_at(deadline);
             woken = self.sleep(stop, end_at.map_or(until, |at| until.min(at)))?;
-            woken.otherwise |= has_news;
             if woken.to_stop {
                 let mut how = [0; 8];
                 let _ = rustix::io::read(stop, &mut how);
@@ -192,6 +191,14 @@ struct Woken {
     /// of the network are none of its business.
     otherwise: bool,
     to_stop: bool,
+}
+
+impl Woken {
+    const BY_DISK: Woken = Woken {
+        by_datagrams: false,
+        otherwise: true,
+        to_stop: false,
+    };
 }
 
 /// The thread of a loop.
