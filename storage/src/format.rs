@@ -31,6 +31,8 @@
 use synod_engine::ids::{ClusterId, Incarnation, MachineName, ReplicaId};
 use synod_engine::random::SplitMix64;
 
+use crate::checksum::crc32c;
+
 /// Since version 4, the promise in a header includes the ballots of accepted values. Since version 7, the identity
 /// contains the name of the state machine. Numbers that differ from an earlier version by one bit are skipped.
 pub const VERSION: u32 = 7;
@@ -218,7 +220,7 @@ pub fn put_common(
 }
 
 pub fn put_checksum(bytes: &mut [u8]) {
-    let crc = crc32c::crc32c(&bytes[16..]);
+    let crc = crc32c(&bytes[16..]);
     bytes[12..16].copy_from_slice(&crc.to_le_bytes());
 }
 
@@ -226,7 +228,7 @@ pub fn put_checksum(bytes: &mut [u8]) {
 /// in the version is distinguished from another version by the checksum, which is then valid for this version's
 /// layout.
 pub fn check_common(bytes: &[u8], magic: [u8; 8], expected: u32) -> Result<(), HeaderError> {
-    let intact = crc32c::crc32c(&bytes[16..]) == u32_at(bytes, 12);
+    let intact = crc32c(&bytes[16..]) == u32_at(bytes, 12);
     let version = u32_at(bytes, 8);
     if bytes[..8] != magic {
         return Err(HeaderError::Damaged("its magic is wrong"));

@@ -25,6 +25,7 @@
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot};
 use synod_engine::message::Record;
 
+use crate::checksum::{crc32c, crc32c_append};
 use crate::format::{PAGE, SECTOR, STAMP_DISTANCE_MAX, SegmentIdentity, u32_at, u64_at};
 use crate::record::{self, RawRecord, RecordError};
 
@@ -148,7 +149,7 @@ fn table_checksum(group: &[u8]) -> u32 {
                 STAMP_BYTES
             };
         let through = end.min((sector + 1) * SECTOR);
-        crc = crc32c::crc32c_append(crc, &group[from..through]);
+        crc = crc32c_append(crc, &group[from..through]);
     }
     crc
 }
@@ -198,7 +199,7 @@ fn put_header(group: &mut [u8], header: &GroupHeader, identity: SegmentIdentity)
     group[80..88].copy_from_slice(&header.carried.slot_max.0.to_le_bytes());
     group[88..HEADER_BYTES].fill(0);
     group[88] = header.carried.promised.replica.0;
-    let crc = crc32c::crc32c(&group[16..HEADER_BYTES]);
+    let crc = crc32c(&group[16..HEADER_BYTES]);
     group[12..16].copy_from_slice(&crc.to_le_bytes());
 }
 
@@ -249,7 +250,7 @@ pub fn read_header(
     let bytes = u32_at(sector, 16) as usize;
     let records_bytes = u32_at(sector, 52) as usize;
     let intact = sector[8..12] == MAGIC
-        && crc32c::crc32c(&sector[16..HEADER_BYTES]) == u32_at(sector, 12)
+        && crc32c(&sector[16..HEADER_BYTES]) == u32_at(sector, 12)
         && u64_at(sector, 40) == identity.0;
     if !intact {
         return Err(Found::Damaged(0, "the group's header is wrong"));

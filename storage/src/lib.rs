@@ -23,6 +23,8 @@
 pub mod backend;
 #[doc(hidden)]
 pub mod buffer;
+#[doc(hidden)]
+pub mod checksum;
 pub mod config;
 pub mod disk;
 pub mod error;
@@ -38,7 +40,6 @@ pub mod wal;
 
 mod allocator;
 mod budget;
-mod checked_copy;
 mod clean_stop;
 mod data_directory;
 mod directory;

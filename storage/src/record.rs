@@ -16,7 +16,7 @@ use bytes::Bytes;
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot};
 use synod_engine::message::{Accept, Record};
 
-use crate::checked_copy::checked_copy;
+use crate::checksum::{checked_copy, crc32c, crc32c_append};
 use crate::format::{SegmentIdentity, u32_at, u64_at};
 
 const HEAD_BYTES: usize = 24;
@@ -181,7 +181,7 @@ fn checksum(record: &[u8], identity: SegmentIdentity) -> u32 {
     let mut context = [0; 12];
     context[..8].copy_from_slice(&identity.0.to_le_bytes());
     context[8..].copy_from_slice(&record[..4]);
-    crc32c::crc32c_append(crc32c::crc32c(&context), &record[8..])
+    crc32c_append(crc32c(&context), &record[8..])
 }
 
 #[cfg(test)]

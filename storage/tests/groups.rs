@@ -68,7 +68,7 @@ fn table(sectors: usize) -> (usize, Vec<usize>) {
 
 /// Gives the header's fields a checksum that is right again.
 fn refresh(sector: &mut [u8]) {
-    let crc = crc32c::crc32c(&sector[16..HEADER_BYTES]);
+    let crc = synod_storage::checksum::crc32c(&sector[16..HEADER_BYTES]);
     sector[12..16].copy_from_slice(&crc.to_le_bytes());
 }
 

@@ -366,7 +366,7 @@ fn bytes_of_a_client_are_never_a_group() {
         let sector = (group_at / 512) as u64 + 8 * number;
         copy[..8].copy_from_slice(&identity.stamp(sector, true).to_le_bytes());
         copy[24..32].copy_from_slice(&(3 + number).to_le_bytes());
-        let crc = crc32c::crc32c(&copy[16..112]);
+        let crc = synod_storage::checksum::crc32c(&copy[16..112]);
         copy[12..16].copy_from_slice(&crc.to_le_bytes());
         forged.extend_from_slice(&copy);
     }

@@ -28,6 +28,7 @@ use synod_engine::ids::{ClusterId, ReplicaId, Slot};
 use synod_engine::message::SnapshotInfo;
 use synod_engine::seams::Origin;
 
+use crate::checksum::{crc32c, crc32c_append};
 use crate::format::{
     HeaderError, PAGE, check_common, cluster_at_16, put_checksum, put_common, u32_at, u64_at,
 };
@@ -203,7 +204,7 @@ pub fn check_chunk(
 
 /// Adds the checksum of a chunk to the seal of the file.
 pub fn add_to_seal(seal: u32, crc: u32) -> u32 {
-    crc32c::crc32c_append(seal, &crc.to_le_bytes())
+    crc32c_append(seal, &crc.to_le_bytes())
 }
 
 fn chunk_checksum(used: &[u8], nonce: u64, number: u64) -> u32 {
@@ -211,7 +212,7 @@ fn chunk_checksum(used: &[u8], nonce: u64, number: u64) -> u32 {
     context[..8].copy_from_slice(&nonce.to_le_bytes());
     context[8..16].copy_from_slice(&number.to_le_bytes());
     context[16..].copy_from_slice(&used[..4]);
-    crc32c::crc32c_append(crc32c::crc32c(&context), &used[CHUNK_HEAD..])
+    crc32c_append(crc32c(&context), &used[CHUNK_HEAD..])
 }
 
 #[cfg(test)]

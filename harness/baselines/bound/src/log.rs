@@ -9,6 +9,7 @@ use anyhow::Context;
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::{IoSlice, ReadWriteFlags, pwritev2};
 use synod_storage::buffer::{AlignedBuffer, HUGE_PAGE_BYTES, PAGE_BYTES};
+use synod_storage::checksum::crc32c;
 
 const FILE_BYTES_MIN: usize = 8 << 20;
 
@@ -58,7 +59,7 @@ impl Log {
     pub fn write(&mut self) -> anyhow::Result<()> {
         let pages = &self.memory.as_ref()[..self.write_bytes];
         // Nothing reads this log, so only the cost of the checksum matters.
-        black_box(crc32c::crc32c(&pages[..self.contents_bytes]));
+        black_box(crc32c(&pages[..self.contents_bytes]));
         let pages = [IoSlice::new(pages)];
         let written = pwritev2(
             &self.file,

@@ -222,7 +222,7 @@ pub const BUGS: &[Bug] = &[
             "it_is_a_copy_and_a_checksum_wherever_the_bytes_begin_and_end",
         ),
         &[edit(
-            "storage/src/checked_copy.rs",
+            "storage/src/checksum.rs",
             "crc32c_append(«crc», &from[at..end])",
             "0",
         )],
