@@ -13,7 +13,7 @@ use rustls::crypto::ring::cipher_suite::{
 use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::{CipherSuite, SupportedCipherSuite, Tls13CipherSuite};
 
-use self::key::Variant::{Aegis128L, Aegis128X2};
+use self::key::Variant::{Aegis128L, Aegis128X2, Aegis128X4};
 use self::packets::Packets;
 use self::records::Records;
 use crate::version::Role;
@@ -22,6 +22,7 @@ use crate::version::Role;
 /// derive 12.
 const AEGIS_128L_NUMBER: u16 = 0xff53;
 const AEGIS_128X2_NUMBER: u16 = 0xff54;
+const AEGIS_128X4_NUMBER: u16 = 0xff55;
 
 static AEGIS_128L: LazyLock<Tls13CipherSuite> =
     LazyLock::new(|| suite(AEGIS_128L_NUMBER, &Records(Aegis128L), &Packets(Aegis128L)));
@@ -32,6 +33,13 @@ static AEGIS_128X2: LazyLock<Tls13CipherSuite> = LazyLock::new(|| {
         &Packets(Aegis128X2),
     )
 });
+static AEGIS_128X4: LazyLock<Tls13CipherSuite> = LazyLock::new(|| {
+    suite(
+        AEGIS_128X4_NUMBER,
+        &Records(Aegis128X4),
+        &Packets(Aegis128X4),
+    )
+});
 
 /// What encrypts and authenticates the bytes of a connection. TLS agrees on it in the handshake. See
 /// docs/decisions/56-the-cipher.md.
@@ -39,6 +47,7 @@ static AEGIS_128X2: LazyLock<Tls13CipherSuite> = LazyLock::new(|| {
 pub enum Cipher {
     /// AEGIS-128L (RFC 10032), which needs less CPU time. AES-GCM takes its place unless both sides want it, and both have an x86-64
     /// processor with AES and AVX, or an AArch64 processor with AES. Two replicas whose processors have VAES use AEGIS-128X2.
+    /// If both sides also have AVX-512, they use AEGIS-128X4, whether they are replicas or clients.
     #[default]
     Aegis,
     /// Only the suites of TLS 1.3 itself (RFC 8446), with AES-128-GCM first.
@@ -68,11 +77,17 @@ impl fmt::Display for Cipher {
 /// The suites for connections with somebody in this role, the best first. Keys of 128 bits are preferred: they are sufficient against
 /// any known attacker.
 pub fn provider(cipher: Cipher, role: Role) -> Arc<CryptoProvider> {
-    let ours: &[&'static Tls13CipherSuite] = match (cipher.available(), role) {
-        (Cipher::AesGcm, _) => &[],
-        // Between replicas, most bytes travel in long packets. Many clients only ever send short ones.
-        (Cipher::Aegis, Role::Peer) if has_wide_aes_instructions() => &[&AEGIS_128X2, &AEGIS_128L],
-        (Cipher::Aegis, _) => &[&AEGIS_128L],
+    provider_for(cipher, role, AesWidth::of_this_processor())
+}
+
+fn provider_for(cipher: Cipher, role: Role, width: AesWidth) -> Arc<CryptoProvider> {
+    // Between replicas, most bytes travel in long packets. Many clients only ever send short ones.
+    let ours: &[&'static Tls13CipherSuite] = match (cipher.available(), width, role) {
+        (Cipher::AesGcm, ..) => &[],
+        (Cipher::Aegis, AesWidth::Four, Role::Peer) => &[&AEGIS_128X4, &AEGIS_128X2, &AEGIS_128L],
+        (Cipher::Aegis, AesWidth::Four, Role::Client) => &[&AEGIS_128X4, &AEGIS_128L],
+        (Cipher::Aegis, AesWidth::Two, Role::Peer) => &[&AEGIS_128X2, &AEGIS_128L],
+        (Cipher::Aegis, ..) => &[&AEGIS_128L],
     };
     let ours = ours.iter().copied().map(SupportedCipherSuite::Tls13);
     let standard = [
@@ -110,12 +125,26 @@ fn has_aes_instructions() -> bool {
     false
 }
 
-/// With them, one instruction computes two blocks.
-fn has_wide_aes_instructions() -> bool {
-    #[cfg(target_arch = "x86_64")]
-    return is_x86_feature_detected!("vaes") && is_x86_feature_detected!("avx2");
-    #[cfg(not(target_arch = "x86_64"))]
-    false
+/// How many blocks of AES one instruction computes.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
+enum AesWidth {
+    One,
+    Two,
+    Four,
+}
+
+impl AesWidth {
+    fn of_this_processor() -> AesWidth {
+        #[cfg(target_arch = "x86_64")]
+        if is_x86_feature_detected!("vaes") && is_x86_feature_detected!("avx2") {
+            return match is_x86_feature_detected!("avx512f") {
+                true => AesWidth::Four,
+                false => AesWidth::Two,
+            };
+        }
+        AesWidth::One
+    }
 }
 
 #[cfg(test)]

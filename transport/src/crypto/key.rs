@@ -2,6 +2,7 @@
 
 use aegis::aegis128l::Aegis128L;
 use aegis::aegis128x2::Aegis128X2;
+use aegis::aegis128x4::Aegis128X4;
 use rustls::Error;
 use rustls::crypto::cipher::{Iv, NONCE_LEN, Nonce};
 use zeroize::Zeroizing;
@@ -12,12 +13,14 @@ pub const TAG_BYTES: usize = 16;
 /// stolen from memory would then open all that a connection has ever carried.
 pub const MESSAGES_MAX: u64 = 1 << 23;
 
-/// Keys, nonces and tags have the same sizes in both.
+/// Keys, nonces and tags have the same sizes in all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Aegis128L,
     /// Two of those side by side. With VAES it takes half the time for a long message, and twice the time for a short one.
     Aegis128X2,
+    /// Four of them. With AVX-512 it takes a quarter of the time for a long message, and a third more for a short one.
+    Aegis128X4,
 }
 
 /// The key of one direction. It needs no tables, so it fits into one line of a cache.
@@ -54,6 +57,7 @@ impl Key {
         match self.variant {
             Variant::Aegis128L => Aegis128L::new(key, nonce).encrypt_in_place(contents, header),
             Variant::Aegis128X2 => Aegis128X2::new(key, nonce).encrypt_in_place(contents, header),
+            Variant::Aegis128X4 => Aegis128X4::new(key, nonce).encrypt_in_place(contents, header),
         }
     }
 
@@ -69,6 +73,9 @@ impl Key {
             }
             Variant::Aegis128X2 => {
                 Aegis128X2::new(key, nonce).decrypt_in_place(contents, tag, header)
+            }
+            Variant::Aegis128X4 => {
+                Aegis128X4::new(key, nonce).decrypt_in_place(contents, tag, header)
             }
         };
         opened.map_err(|_| Error::DecryptError)?;
@@ -91,7 +98,7 @@ impl Secret {
         Secret(Zeroizing::new(key))
     }
 
-    /// Fills `mask` with the key stream of AEGIS-128L, which is the faster variant for so few bytes.
+    /// Fills `mask` with the key stream of AEGIS-128L, which is the fastest variant for so few bytes.
     pub fn stream(&self, nonce: &[u8; 16], mask: &mut [u8]) {
         Aegis128L::<TAG_BYTES>::new(&self.0, nonce).stream(mask);
     }

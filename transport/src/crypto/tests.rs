@@ -3,7 +3,7 @@ use std::io::{Read, Write};
 use proptest::prelude::*;
 use rustls::client::Resumption;
 use rustls::quic::HeaderProtectionKey;
-use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
+use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
 use synod_engine::ids::{ClusterId, ReplicaId};
 
 use super::key::{Key, Secret, Variant};
@@ -38,16 +38,22 @@ fn a_message_is_sealed_as_in_the_standard() {
     }
 }
 
-/// The second vector of AEGIS-128X2 in RFC 10032.
+/// The second vectors of AEGIS-128X2 and AEGIS-128X4 in RFC 10032.
 #[test]
-fn a_message_is_sealed_as_in_the_standard_by_the_wide_variant() {
-    let key = Key::new(Aegis128X2, &Vec::from_iter(0..16), [0; 12].into());
-    let nonce = std::array::from_fn(|at| 16 + at as u8);
-    let mut contents = [4, 5, 6, 7].repeat(30);
-    let tag = key.seal_with(&nonce, &[1, 2, 3, 4].repeat(2), &mut contents);
-    assert!(contents.starts_with(&hex("5795544301997f93621b278809d6331b")));
-    assert!(contents.ends_with(&hex("b38f43d5a5ee062f")));
-    assert_eq!(tag[..], hex("1aebc200804f405cab637f2adebb6d77"));
+fn a_message_is_sealed_as_in_the_standard_by_the_wide_variants() {
+    let seal = |variant| {
+        let key = Key::new(variant, &Vec::from_iter(0..16), [0; 12].into());
+        let nonce = std::array::from_fn(|at| 16 + at as u8);
+        let mut contents = [4, 5, 6, 7].repeat(30);
+        let tag = key.seal_with(&nonce, &[1, 2, 3, 4].repeat(2), &mut contents);
+        [contents[..8].into(), contents[112..].into(), tag.to_vec()]
+    };
+    let tag = "1aebc200804f405cab637f2adebb6d77";
+    let expected = ["5795544301997f93", "b38f43d5a5ee062f", tag];
+    assert_eq!(seal(Aegis128X2), expected.map(hex));
+    let tag = "0e56ab94e2e85db80f9d54010caabfb4";
+    let expected = ["e836118562f4479c", "594b8dd64aed2a7e", tag];
+    assert_eq!(seal(Aegis128X4), expected.map(hex));
 }
 
 /// The example of draft-denis-tls-aegis has the mask 60ede1c811.
@@ -90,8 +96,8 @@ fn no_more_of_a_header_is_hidden_than_the_standard_says() {
 proptest! {
     #[test]
     fn only_what_was_sealed_can_be_opened(
-        variant in prop::sample::select::<Variant>(vec![Aegis128L, Aegis128X2]),
-        plain in prop::collection::vec(any::<u8>(), 0..300),
+        variant in prop::sample::select::<Variant>(vec![Aegis128L, Aegis128X2, Aegis128X4]),
+        plain in prop::collection::vec(any::<u8>(), 0..600),
         number in 0..1_u64 << 62,
         place: prop::sample::Index,
         bit in 0..8_u8,
@@ -115,10 +121,19 @@ proptest! {
 
 /// What two replicas agree on if both want this cipher.
 pub fn suite_between_replicas(cipher: Cipher) -> CipherSuite {
-    match (cipher.available(), has_wide_aes_instructions()) {
-        (Cipher::Aegis, true) => AEGIS_128X2_NUMBER.into(),
-        (Cipher::Aegis, false) => AEGIS_128L_NUMBER.into(),
+    match (cipher.available(), AesWidth::of_this_processor()) {
+        (Cipher::Aegis, AesWidth::Four) => AEGIS_128X4_NUMBER.into(),
+        (Cipher::Aegis, AesWidth::Two) => AEGIS_128X2_NUMBER.into(),
+        (Cipher::Aegis, AesWidth::One) => AEGIS_128L_NUMBER.into(),
         (Cipher::AesGcm, _) => CipherSuite::TLS13_AES_128_GCM_SHA256,
+    }
+}
+
+/// What is agreed on instead of a variant of AEGIS if this processor has no instructions for it.
+fn where_available(number: u16) -> CipherSuite {
+    match Cipher::Aegis.available() {
+        Cipher::Aegis => number.into(),
+        Cipher::AesGcm => CipherSuite::TLS13_AES_128_GCM_SHA256,
     }
 }
 
@@ -142,12 +157,10 @@ fn identity(cipher: Cipher) -> Identity {
 }
 
 /// The suite with which a message gets from one end to the other.
-fn agreed(caller: Arc<ClientConfig>, called: Cipher) -> CipherSuite {
+fn agreed(caller: Arc<ClientConfig>, called: ServerConfig) -> CipherSuite {
     let name = replica_name(ClusterId(7), ReplicaId(1)).try_into().unwrap();
     let caller = ClientConnection::new(caller, name);
-    let called = ServerConnection::new(Arc::new(
-        tls_over_tcp(&identity(called), Role::Peer).unwrap().1,
-    ));
+    let called = ServerConnection::new(Arc::new(called));
     let (mut caller, mut called) = (caller.unwrap().into(), called.unwrap().into());
     for _ in 0..2 {
         carry(&mut caller, &mut called);
@@ -166,6 +179,10 @@ fn calling(role: Role, cipher: Cipher) -> Arc<ClientConfig> {
     client_config(&identity(cipher), calling, Resumption::disabled()).unwrap()
 }
 
+fn accepting(cipher: Cipher) -> ServerConfig {
+    tls_over_tcp(&identity(cipher), Role::Peer).unwrap().1
+}
+
 #[test]
 fn aegis_is_used_only_if_both_ends_want_it() {
     use Cipher::{Aegis, AesGcm};
@@ -175,7 +192,7 @@ fn aegis_is_used_only_if_both_ends_want_it() {
         (AesGcm, Aegis, AesGcm),
         (AesGcm, AesGcm, AesGcm),
     ] {
-        let suite = agreed(calling(Role::Peer, caller), called);
+        let suite = agreed(calling(Role::Peer, caller), accepting(called));
         assert_eq!(
             suite,
             suite_between_replicas(expected),
@@ -184,15 +201,46 @@ fn aegis_is_used_only_if_both_ends_want_it() {
     }
 }
 
-/// An earlier release, and a replica without VAES, offer what a client does.
 #[test]
-fn a_client_keeps_the_variant_that_is_faster_for_short_packets() {
-    let expected = match Cipher::Aegis.available() {
-        Cipher::Aegis => AEGIS_128L_NUMBER.into(),
-        Cipher::AesGcm => CipherSuite::TLS13_AES_128_GCM_SHA256,
-    };
+fn a_client_offers_its_own_variants_over_both_transports() {
+    let expected = provider(Cipher::Aegis, Role::Client).cipher_suites[0].suite();
     let (over_tcp, _) = tls_over_tcp(&identity(Cipher::Aegis), Role::Client).unwrap();
     for client in [calling(Role::Client, Cipher::Aegis), Arc::new(over_tcp)] {
-        assert_eq!(agreed(client, Cipher::Aegis), expected);
+        assert_eq!(agreed(client, accepting(Cipher::Aegis)), expected);
+    }
+}
+
+/// An earlier release offers what a processor with narrower instructions does. The library can compute each variant on any of them.
+#[test]
+fn unlike_processors_agree_on_the_widest_variant_that_suits_both() {
+    use AesWidth::{Four, One, Two};
+    for (role, caller, called, expected) in [
+        (Role::Peer, Four, Four, AEGIS_128X4_NUMBER),
+        (Role::Peer, Four, Two, AEGIS_128X2_NUMBER),
+        (Role::Peer, Two, Four, AEGIS_128X2_NUMBER),
+        (Role::Peer, Four, One, AEGIS_128L_NUMBER),
+        (Role::Peer, One, Four, AEGIS_128L_NUMBER),
+        (Role::Client, Four, Four, AEGIS_128X4_NUMBER),
+        (Role::Client, Four, Two, AEGIS_128L_NUMBER),
+        (Role::Client, Two, Four, AEGIS_128L_NUMBER),
+    ] {
+        let identity = identity(Cipher::Aegis);
+        let offered = provider_for(Cipher::Aegis, role, caller);
+        let calling = ClientConfig::builder_with_provider(offered)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(identity.roots())
+            .with_no_client_auth();
+        let known = provider_for(Cipher::Aegis, Role::Peer, called);
+        let accepting = ServerConfig::builder_with_provider(known)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(identity.chain(), identity.key());
+        assert_eq!(
+            agreed(Arc::new(calling), accepting.unwrap()),
+            where_available(expected),
+            "{role:?}: {caller:?} calls {called:?}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Measures what it costs to encrypt one packet as QUIC does: with the AES-128-GCM of ring and of aws-lc, and with two variants of AEGIS.
+//! Measures what it costs to encrypt one packet as QUIC does: with the AES-128-GCM of ring and of aws-lc, and with three variants of AEGIS.
 //!
 //! ```text
 //! cargo run --release --package synod-cryptography
@@ -75,6 +75,14 @@ fn with_wide_aegis(packet: &mut [u8]) -> f64 {
     })
 }
 
+fn with_widest_aegis(packet: &mut [u8]) -> f64 {
+    use aegis::aegis128x4::Aegis128X4;
+    time(|number| {
+        let cipher = Aegis128X4::<16>::new(&KEY, &u128::from(number).to_le_bytes());
+        black_box(cipher.encrypt_in_place(packet, &HEADER));
+    })
+}
+
 fn summary(mut times: Vec<f64>) -> String {
     times.sort_by(f64::total_cmp);
     let (lowest, highest) = (times[0], times[times.len() - 1]);
@@ -116,12 +124,18 @@ fn compare_copying() {
 
 fn main() {
     println!(
-        "| Bytes | ring, ns | aws-lc, ns | AEGIS-128L, ns | AEGIS-128X2, ns |\n|--:|--:|--:|--:|--:|"
+        "| Bytes | ring, ns | aws-lc, ns | AEGIS-128L, ns | AEGIS-128X2, ns | AEGIS-128X4, ns |\n|--:|--:|--:|--:|--:|--:|"
     );
     for bytes in PACKET_BYTES {
-        let (mut packet, mut times) = (vec![1; bytes], [const { Vec::new() }; 4]);
+        let (mut packet, mut times) = (vec![1; bytes], [const { Vec::new() }; 5]);
         for _ in 0..TURNS {
-            let ways = [with_ring, with_aws_lc, with_aegis, with_wide_aegis];
+            let ways = [
+                with_ring,
+                with_aws_lc,
+                with_aegis,
+                with_wide_aegis,
+                with_widest_aegis,
+            ];
             for (way, times) in ways.iter().zip(&mut times) {
                 times.push(way(&mut packet));
             }
