@@ -4,22 +4,22 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use aegis::aegis128l::Aegis128L;
 use anyhow::anyhow;
+
+use crate::cipher::{Cipher, TAG_BYTES};
 
 /// As much as a train of packets has on any network.
 const PIECE_BYTES: usize = 65_000;
 const SOCKET_BYTES: usize = 4 << 20;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// A buffer needs so much room behind its message, for a tag.
-pub const SPARE_BYTES: usize = 16;
+pub const SPARE_BYTES: usize = TAG_BYTES;
 
 /// One end of a link.
 pub struct Link {
     socket: UdpSocket,
-    /// Datagrams in each direction, which are their nonces. So a lost one is noticed.
-    sent: u64,
-    received: u64,
+    sealing: Cipher,
+    opening: Cipher,
     datagram: Vec<u8>,
 }
 
@@ -38,8 +38,8 @@ impl Link {
         socket.set_nonblocking(spins)?;
         Ok(Link {
             socket,
-            sent: 0,
-            received: 0,
+            sealing: Cipher::default(),
+            opening: Cipher::default(),
             datagram: Vec::new(),
         })
     }
@@ -48,9 +48,7 @@ impl Link {
         for piece in message.chunks(PIECE_BYTES) {
             self.datagram.resize(piece.len() + SPARE_BYTES, 0);
             let (contents, tag) = self.datagram.split_at_mut(piece.len());
-            let mut encryptor = next_cipher(&mut self.sent).encryptor(&[]);
-            encryptor.update(piece, contents);
-            tag.copy_from_slice(&encryptor.finalize());
+            tag.copy_from_slice(&self.sealing.seal(piece, contents));
             self.socket.send(&self.datagram)?;
         }
         Ok(())
@@ -71,7 +69,7 @@ impl Link {
             }
             let datagram = &mut buffer[at..at + length];
             let (contents, tag) = datagram.split_last_chunk_mut().ok_or_else(lost)?;
-            let opened = next_cipher(&mut self.received).decrypt_in_place(contents, tag, &[]);
+            let opened = self.opening.open(contents, tag);
             opened.map_err(|_| lost())?;
         }
         Ok(true)
@@ -87,12 +85,6 @@ impl Link {
         }
         Err(lost())
     }
-}
-
-/// The key protects nothing, and is the same everywhere.
-fn next_cipher(count: &mut u64) -> Aegis128L<SPARE_BYTES> {
-    *count += 1;
-    Aegis128L::new(&[0; 16], &u128::from(*count).to_le_bytes())
 }
 
 fn lost() -> anyhow::Error {

@@ -5,6 +5,7 @@
 //! and nothing is ever sent again. So this replicates nothing that anybody could use. It tells whether a target is within reach at all:
 //! see docs/decisions/46-the-bound.md.
 
+mod cipher;
 mod link;
 mod log;
 mod machine;
