@@ -1,23 +1,22 @@
 //! Synced writes at rising rates. Many virtual disks answer quickly up to a rate, and beyond it stand still for a while again and again. That is
 //! then in the tail of every system.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use rustix::fs::OFlags;
+use synod_experiment::disk_speed::{FILE_BYTES, ones, prepare_file};
 use synod_process::interrupt;
 use synod_process::progress::{Progress, thousands};
 use synod_records::calibration::{DiskLimits, DiskStep};
-use synod_storage::buffer::{AlignedBuffer, HUGE_PAGE_BYTES, PAGE_BYTES};
+use synod_storage::buffer::PAGE_BYTES;
 
 /// Each with a file of its own, like the replicas of a run with two writes under way each.
 const WRITERS: u64 = 6;
 const LARGE_BYTES: usize = 1 << 20;
-const FILE_BYTES: u64 = 8 << 20;
 const STEP: Duration = Duration::from_millis(1_200);
 /// The rate doubles from the first until the disk has enough. The last interval is then halved so often.
 const RATE_FIRST: u64 = 1_000;
@@ -33,7 +32,7 @@ const DONE_SHARE_MIN: f64 = 0.95;
 pub fn measure(directory: &Path, progress: &Progress) -> anyhow::Result<DiskLimits> {
     let cannot = || format!("{}: cannot be written", directory.display());
     let folder = tempfile::tempdir_in(directory).with_context(cannot)?;
-    let files = (0..WRITERS).map(|nth| prepare(&folder.path().join(nth.to_string())));
+    let files = (0..WRITERS).map(|nth| prepare_file(&folder.path().join(nth.to_string())));
     let files: Vec<File> = files.collect::<io::Result<_>>().with_context(cannot)?;
     let mut stall = None;
     let mut limits = search(|rate| {
@@ -90,29 +89,6 @@ fn search(mut step: impl FnMut(u64) -> anyhow::Result<DiskStep>) -> anyhow::Resu
 fn is_calm(step: &DiskStep) -> bool {
     step.stalled_share < STALLED_SHARE_MAX
         && step.done_per_s as f64 >= DONE_SHARE_MIN * step.asked_per_s as f64
-}
-
-/// A file like a prepared segment of the log: all its blocks are there, and each write is synced and bypasses the page cache where it can.
-fn prepare(path: &Path) -> io::Result<File> {
-    File::create_new(path)?;
-    let open = |flags: OFlags| {
-        let mut options = OpenOptions::new();
-        options.write(true).custom_flags(flags.bits().cast_signed());
-        options.open(path)
-    };
-    let file = open(OFlags::DSYNC | OFlags::DIRECT).or_else(|_| open(OFlags::DSYNC))?;
-    let ones = ones()?;
-    for at in (0..FILE_BYTES).step_by(HUGE_PAGE_BYTES) {
-        file.write_all_at(ones.as_ref(), at)?;
-    }
-    Ok(file)
-}
-
-/// A huge page, like those from which the log writes. From small ones, a virtual disk may take much less, then and later.
-fn ones() -> io::Result<AlignedBuffer> {
-    let mut buffer = AlignedBuffer::in_huge_pages(HUGE_PAGE_BYTES)?;
-    buffer.as_mut_slice().fill(1);
-    Ok(buffer)
 }
 
 /// All files together get `rate` writes a second. Returns how long each write took, and all of them.

@@ -22,11 +22,15 @@ use synod_process::{interrupt, ports, utc};
 use synod_records::names;
 use synod_transport::AuthorityKey;
 
+use crate::disk_speed::DiskSpeed;
+
 pub struct Layout {
     pub results: PathBuf,
     pub data: PathBuf,
     /// On the disk of `data` before the run, if it tells.
     pub free_bytes: Option<u64>,
+    /// Of that disk. It is only measured if that matters.
+    pub disk_speed: DiskSpeed,
     pub cluster: ClusterId,
     pub addresses: Vec<(ReplicaId, SocketAddr)>,
     /// `data`. However a run ends, gigabytes of its data go.
@@ -79,6 +83,7 @@ impl Layout {
         let mut layout = Layout {
             data: folder.path().to_owned(),
             free_bytes: disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
+            disk_speed: DiskSpeed::USUAL,
             results,
             cluster,
             addresses,

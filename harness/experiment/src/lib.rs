@@ -24,6 +24,7 @@ pub mod chaos;
 pub mod cluster;
 pub mod compare;
 pub mod deployment;
+pub mod disk_speed;
 pub mod experiment;
 pub mod fault;
 mod handshake_flood;

@@ -93,8 +93,9 @@ impl Cluster<'_> {
 
     /// Waits until every replica has prepared the files that its log will need.
     pub async fn wait_for_segments(&mut self, progress: &Progress) -> anyhow::Result<()> {
-        let wanted = self.plan.segments_awaited(self.layout.free_bytes);
-        if wanted < self.plan.segments_awaited(None) {
+        let speed = self.layout.disk_speed;
+        let wanted = self.plan.segments_awaited(speed, self.layout.free_bytes);
+        if wanted < self.plan.segments_awaited(speed, None) {
             progress.step(&format!(
                 "{} has too little room for all files that the logs may need; --data chooses another disk",
                 self.layout.data.display()

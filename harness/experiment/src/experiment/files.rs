@@ -37,7 +37,7 @@ impl Plan {
             // Each host gets its own files.
             return Ok(layout);
         }
-        let layout = match &self.network {
+        let mut layout = match &self.network {
             None => Layout::prepare(&self.place())?,
             Some(network) => {
                 let ids = (1..=self.replicas).map(ReplicaId);
@@ -48,6 +48,7 @@ impl Plan {
                 layout
             }
         };
+        layout.disk_speed = self.disk_speed(&layout.data);
         toml_file::write(&layout.results.join(names::CONFIGURATION), self)?;
         toml_file::write(&layout.load_config(), &self.load_file(&layout))?;
         for (id, _) in &layout.addresses {
@@ -93,7 +94,7 @@ impl Plan {
             },
             storage: StorageTable {
                 segment_bytes: self.tuning.segment_bytes,
-                segments_at_start: self.segments_at_start(layout.free_bytes),
+                segments_at_start: self.segments_at_start(layout.disk_speed, layout.free_bytes),
                 uring_on_fuse: self.uses_uring_on_fuse().then_some(true),
                 ..StorageTable::default()
             },
