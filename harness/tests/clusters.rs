@@ -405,18 +405,11 @@ fn a_rate_that_cannot_be_held_fails_the_run() {
 
 #[test]
 fn a_surge_is_refused_and_passes() {
-    let result = clean(&[
-        "--rate",
-        "1000",
-        "--surge",
-        "2000x@1s+1s",
-        "--clients",
-        "2",
-        "--seconds",
-        "3",
-        "--warmup",
-        "0",
-    ]);
+    let load = "--rate 1000 --surge 2000x@1s+1s --clients 2 --seconds 3 --warmup 0";
+    let mut flags: Vec<&str> = load.split(' ').collect();
+    // A fast machine would keep up with it.
+    flags.extend(["--fault", "stop all at 1100ms for 400ms"]);
+    let result = clean(&flags);
     let offer = &result["offer"];
     let count = |name: &str| offer[name].as_u64().expect("a count");
     assert_eq!(count("offered"), 2 * 1_000 + 2_000 * 1_000);
