@@ -12,6 +12,7 @@ import time
 LIBRARIES = ("raft-rs", "openraft", "omnipaxos")
 SYNOD = ("synod", "quic")
 TCP = ("raft-rs", "tcp")
+TLS = ("raft-rs", "tls")
 # A run that takes so much longer than its load has failed.
 SPARE_S = 600
 # A run that the hypervisor has disturbed is repeated for so long at most.

@@ -32,7 +32,7 @@ from gaps import absent_follower, follower_reads, gaps, waiting_client
 from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients, overload, probes, returns, shared_connections
 from paths import paths, random_paths
 from reference import clients_reference, link_reference
-from runs import LIBRARIES, SYNOD, TCP, Runs, at_least, at_most, cpu, host_stalls, median, own_connections, p50, p99, ratios, slot_cpu, summary, tail, throughput
+from runs import LIBRARIES, SYNOD, TCP, TLS, Runs, at_least, at_most, cpu, host_stalls, median, own_connections, p50, p99, ratios, slot_cpu, summary, tail, throughput
 from tails import allocator, beginning, freed_memory, lingering, peak, rates, steady, steady_lingering
 from uneven import far_failover, full_interfaces, hard_paths, narrow_clients, partial_failures, second_interface, uneven
 
@@ -284,16 +284,22 @@ def gathering(runs):
 
 
 def polling(runs):
-    """What it gains and costs if replicas don't sleep under load. Those of raft-rs can do the same."""
+    """What it gains and costs if replicas don't sleep under load. Those of raft-rs can do the same, so each counts with its faster way."""
+    loads = {f"{outstanding:,}": ["--outstanding", outstanding] for outstanding in (1, 64, 1024, 16384)}
+    loads["ethernet"] = ["--outstanding", 1024, "--network", "ethernet"]
     figures = {}
-    for outstanding in (1, 64, 1024):
-        loads = [["--outstanding", outstanding, *way] for way in (["--busy-poll"], [])]
-        ways = [functools.partial(runs.run, load, subject, seconds=2, warmup=1) for subject in (SYNOD, TCP) for load in loads]
-        synod, sleeping, *tcps = runs.in_turns(ways)
-        for figure in (throughput, cpu):
-            figures[f"{outstanding:,}: {figure.__name__} / sleeping"] = summary(figure(on) / figure(off) for on, off in zip(synod, sleeping))
-        faster = max(tcps, key=lambda tcp: median(tcp, throughput))
-        figures[f"{outstanding:,}: throughput / faster TCP"] = summary(throughput(on) / throughput(tcp) for on, tcp in zip(synod, faster))
+    for name, load in loads.items():
+        subjects = {"Synod": SYNOD, "TCP": TCP, **({"TLS": TLS} if name == "ethernet" else {})}
+        ways = [(subject, flags) for subject in subjects.values() for flags in ([*load, "--busy-poll"], load)]
+        found = runs.in_turns([functools.partial(runs.run, flags, subject, seconds=2, warmup=1) for subject, flags in ways])
+        both = dict(zip(subjects, zip(found[::2], found[1::2])))
+        for who, (awake, sleeping) in both.items():
+            figures[f"{name}, {who}: throughput / sleeping"] = summary(ratios(awake, sleeping, throughput))
+        figures[f"{name}, Synod: cpu / sleeping"] = summary(ratios(*both["Synod"], cpu))
+        faster = {who: max(pair, key=lambda results: median(results, throughput)) for who, pair in both.items()}
+        synod = faster.pop("Synod")
+        for who, results in faster.items():
+            figures[f"{name}: throughput / {who}, faster ways"] = summary(ratios(synod, results, throughput))
     return figures
 
 
@@ -310,7 +316,7 @@ ROWS = [
     ("first-write", "the disk by itself, by how its files were filled", 1, first_write),
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("gathering", "with gathering, divided by without", 8, gathering),
-    ("polling", "loopback, replicas that poll under load", 7, polling),
+    ("polling", "replicas that poll under load, and those of raft-rs", 12, polling),
     ("lone", "loopback, 128 B, one outstanding", 3, lone),
     ("open-loop", "loopback, 400,000 commands/s", 1, open_loop),
     ("rates", "loopback, open loops with and without gathering, and raft-rs", 8, rates),
