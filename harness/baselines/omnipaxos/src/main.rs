@@ -2,6 +2,7 @@
 
 mod codec;
 mod gate;
+mod lag;
 mod omni;
 mod store;
 

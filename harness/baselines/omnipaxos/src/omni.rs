@@ -21,6 +21,7 @@ use synod_transport::Limits;
 
 use crate::codec::{self, Batch};
 use crate::gate::Gate;
+use crate::lag::Lag;
 use crate::store::{CONFIGURATION, Store, to_synod};
 
 synod_engine::define_metrics! {
@@ -51,6 +52,7 @@ pub struct Omni {
     library: OmniPaxos<Batch, Store>,
     store: Store,
     gate: Gate,
+    lag: Lag,
     cache_bytes_max: usize,
     durable: Lsn,
     /// Every slot up to here was handed out.
@@ -109,6 +111,7 @@ impl Omni {
             self.inherited = None;
         } else if self.inherited.is_none_or(|(noted, _)| noted != ballot) {
             self.inherited = Some((ballot, self.library.get_accepted_idx()));
+            self.lag = Lag::default();
         }
     }
 
@@ -234,6 +237,7 @@ impl Protocol for Omni {
             library,
             store,
             gate: Gate::default(),
+            lag: Lag::default(),
             cache_bytes_max: config.limits.cache_bytes_max,
             durable,
             chosen,
@@ -261,6 +265,7 @@ impl Protocol for Omni {
         }) = &message
         {
             self.gate.hold_incoming(sender, accepted);
+            (self.lag).on_accepted(self.now, sender, accepted.accepted_idx);
             return Ok(());
         }
         if self.repeats(&message) {
@@ -279,10 +284,16 @@ impl Protocol for Omni {
         Ok(())
     }
 
+    fn has_room(&self) -> bool {
+        self.lag.has_room(self.now)
+    }
+
     fn propose(&mut self, values: Vec<Value>) {
         for value in values {
+            let bytes = value.len();
             let appended = self.library.append(Batch::new(value));
             assert!(appended.is_ok(), "only a reconfiguration refuses entries");
+            self.lag.on_proposed(self.library.get_accepted_idx(), bytes);
         }
     }
 

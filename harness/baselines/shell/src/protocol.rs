@@ -50,6 +50,11 @@ pub trait Protocol: Sized {
     /// Takes what a peer's [`Output::send`] sent, without the length prefix.
     fn receive(&mut self, from: ReplicaId, frame: Bytes) -> Result<(), Malformed>;
 
+    /// Whether more may be proposed now, as far as the shell's window has room.
+    fn has_room(&self) -> bool {
+        true
+    }
+
     /// Puts values at the end of the log, in this order. Only while [`Protocol::serves`].
     fn propose(&mut self, values: Vec<Value>);
 

@@ -293,6 +293,7 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
         let limits = &self.limits;
         while (self.in_flight.len() as u64) < limits.window_slots_max
             && self.in_flight_bytes < limits.window_bytes_max
+            && self.protocol.has_room()
             && let Some(value) = self.batcher.take()
         {
             self.in_flight.push_back(value.len());
