@@ -55,7 +55,8 @@ HARMS = ("failed", "lost", "duplicated", "disordered", "diverged")
 
 
 def one_by_one(builds, arguments):
-    return [runs.run(arguments.flags, seconds=arguments.seconds, warmup=arguments.warmup) for runs in builds]
+    # The flags may name another system.
+    return [runs.run(arguments.flags, (None, None), seconds=arguments.seconds, warmup=arguments.warmup) for runs in builds]
 
 
 def together(builds, arguments):

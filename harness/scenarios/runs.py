@@ -49,7 +49,8 @@ class Runs:
 
     def run(self, flags, subject=SYNOD, seconds=5, warmup=2):
         system, transport = subject
-        command = ["run", "--system", system, *(["--transport", transport] if transport else []), "--warmup", warmup, *flags]
+        named = [word for flag, value in (("--system", system), ("--transport", transport)) if value for word in (flag, value)]
+        command = ["run", *named, "--warmup", warmup, *flags]
         if self.arguments.programs and subject != SYNOD:
             command += ["--programs", self.arguments.programs]
         result = self.least_disturbed(command, seconds)
