@@ -19,7 +19,7 @@ pub enum Variant {
     Aegis128L,
     /// Two of those side by side. With VAES it takes half the time for a long message, and twice the time for a short one.
     Aegis128X2,
-    /// Four of them. With AVX-512 it takes a quarter of the time for a long message, and a third more for a short one.
+    /// Four of them. With AVX-512 it takes a quarter of the time for a long message, and a fifth more for a short one.
     Aegis128X4,
 }
 
