@@ -11,7 +11,8 @@ The table and targets.json are written to --out after every row, with machine, c
 measured by the same build on the same machine are kept, so rows can be measured one after the other. "TCP" and "TLS" are raft-rs
 over plaintext TCP and over TCP with mutual TLS, with clients over the same transport, interleaved with Synod. The targets
 of the link apply to the fastest of raft-rs, openraft and OmniPaxos. Synod always has QUIC with mutual TLS. Needs Python 3.8, perf for
-`nine`, and git, unshare and ip for `link-reference`. Each row ends by itself. Exit code 1: a target was missed or a run failed.
+`nine`, and git, unshare and ip for `link-reference`. Each row ends by itself. One that can't be finished is listed with the
+reason, and the next one begins. Exit code 1: a target was missed or a run failed.
 """
 
 import argparse
@@ -21,6 +22,7 @@ import json
 import pathlib
 import shutil
 import statistics
+import subprocess
 import sys
 
 sys.dont_write_bytecode = True
@@ -414,6 +416,13 @@ def measure(name, title, way, arguments):
     }
 
 
+def with_row(rows, row):
+    """It replaces an earlier one of its name, and those of other builds or machines."""
+    order = [known[0] for known in ROWS]
+    same = [known for known in rows if known["name"] in set(order) - {row["name"]} and known["machine"] == row["machine"]]
+    return sorted([*same, row], key=lambda known: order.index(known["name"]))
+
+
 def chosen(only):
     known = [row[0] for row in ROWS]
     wanted = only.split(",") if only else known
@@ -449,17 +458,23 @@ def main():
     arguments.out.mkdir(parents=True, exist_ok=True)
     path = arguments.out / "targets.json"
     report = json.loads(path.read_text()) if path.exists() else {"schema_version": 1, "rows": []}
+    unfinished = report["unfinished"] = {}
     for name, title, _, way in rows:
-        row = measure(name, title, way, arguments)
-        order = [known[0] for known in ROWS]
-        same = [known for known in report["rows"] if known["name"] in set(order) - {name} and known["machine"] == row["machine"]]
-        report["rows"] = sorted([*same, row], key=lambda known: order.index(known["name"]))
+        try:
+            report["rows"] = with_row(report["rows"], measure(name, title, way, arguments))
+        except (SystemExit, subprocess.TimeoutExpired) as error:
+            # Nobody watches for hours, and the other rows may well work.
+            unfinished[name] = str(error).strip()
+            print(f"{name} is left out: {error}", file=sys.stderr, flush=True)
         path.write_text(json.dumps(report, indent=2) + "\n")
-    machine = report["rows"][0]["machine"]
-    print(f"{machine['cores']} x {machine['cpu']}, kernel {machine['kernel']}, commit {machine['commit']}; {path}\n\n{table(report)}")
+    if report["rows"]:
+        machine = report["rows"][0]["machine"]
+        print(f"{machine['cores']} x {machine['cpu']}, kernel {machine['kernel']}, commit {machine['commit']}; {path}\n\n{table(report)}")
+    for name, reason in unfinished.items():
+        print(f"{name:<{NAME_WIDTH}}UNFINISHED: {reason}")
     figures = [known for row in report["rows"] for known in row["figures"].values()]
     failed = any(known.get("met") is False for known in figures) or any(row["problems"] for row in report["rows"])
-    return int(failed)
+    return int(failed or bool(unfinished))
 
 
 if __name__ == "__main__":
