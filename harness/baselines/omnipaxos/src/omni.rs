@@ -27,6 +27,8 @@ use crate::store::{CONFIGURATION, Store, to_synod};
 synod_engine::define_metrics! {
     /// Reads of slots from this replica's own log for the library.
     RECALLS: Counter, Times;
+    /// Proposals after which this leader had to wait for a follower that was far behind.
+    LAG_WAITS: Counter, Times;
 }
 
 const TICK_NS: u64 = 10_000_000;
@@ -81,6 +83,7 @@ struct Waiting {
 struct Counters {
     elections: u64,
     recalls: u64,
+    lag_waits: u64,
 }
 
 impl Omni {
@@ -295,6 +298,7 @@ impl Protocol for Omni {
             assert!(appended.is_ok(), "only a reconfiguration refuses entries");
             self.lag.on_proposed(self.library.get_accepted_idx(), bytes);
         }
+        self.counters.lag_waits += u64::from(!self.has_room());
     }
 
     fn take_over(&mut self) {
@@ -371,6 +375,7 @@ impl Protocol for Omni {
     fn report_metrics(&self, report: &mut Report<'_>) {
         report(metrics::ELECTIONS, self.counters.elections);
         report(RECALLS, self.counters.recalls);
+        report(LAG_WAITS, self.counters.lag_waits);
     }
 }
 
