@@ -68,10 +68,7 @@ class Runs:
         attempts = [self.call(command, seconds)]
         while stolen(attempts[-1]) > self.stolen_max and time.monotonic() < until:
             attempts.append(self.call(command, seconds))
-        self.failures += [problem for attempt in attempts for problem in attempt["problems"]]
-        # A handover that was refused would otherwise count as one without a gap.
-        faults = [fault for attempt in attempts for fault in attempt.get("faults", [])]
-        self.failures += [f"`{fault['fault']}` had no effect: {fault['evidence']}" for fault in faults if fault.get("took_effect") is False]
+        self.failures += [problem for attempt in attempts for problem in problems(attempt)]
         self.discarded += len(attempts) - 1
         return min(attempts, key=stolen)
 
@@ -91,6 +88,14 @@ class Runs:
                 which = (nth + at) % len(ways)
                 results[which].append(ways[which]())
         return results
+
+
+def problems(result):
+    """What was wrong with a run. Each names the system and the run, because a row has many of both."""
+    # A handover that was refused would otherwise count as one without a gap.
+    idle = [fault for fault in result.get("faults", []) if fault.get("took_effect") is False]
+    found = result["problems"] + [f"`{fault['fault']}` had no effect: {fault['evidence']}" for fault in idle]
+    return [f"{result['system']} in {result['name']}: {problem}" for problem in found]
 
 
 def own_connections(clients, outstanding):
