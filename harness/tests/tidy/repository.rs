@@ -7,6 +7,8 @@ use std::sync::LazyLock;
 const SKIPPED: [&str; 2] = [".git", "results"];
 /// What cargo builds is in folders that have this file.
 const BUILT: &str = "CACHEDIR.TAG";
+/// Cargo marks only a folder that it has made, and a scenario may make this one first, to build an old commit in it.
+const TARGET: &str = "target";
 const KINDS: [&str; 6] = ["rs", "md", "toml", "txt", "css", "sh"];
 
 #[derive(Clone, Debug)]
@@ -82,7 +84,8 @@ fn collect(folder: &str, files: &mut Vec<File>) {
         };
         let full = root().join(&path);
         if full.is_dir() {
-            if !SKIPPED.contains(&name.as_str()) && !full.join(BUILT).exists() {
+            let is_built = path == TARGET || full.join(BUILT).exists();
+            if !SKIPPED.contains(&name.as_str()) && !is_built {
                 collect(&path, files);
             }
             continue;
