@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
+use rustix::fs::{Advice, FallocateFlags, FlockOperation, fadvise, fallocate, flock};
 use rustix::io::Errno;
 
 use crate::buffer::{AlignedBuffer, PAGE_BYTES};
@@ -24,7 +24,7 @@ pub(crate) const REST_MAX: Duration = Duration::from_millis(100);
 /// The purpose for which a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// Reading.
+    /// Reading. If any process removes the file meanwhile, it stays whole.
     Read,
     /// Reading whole pages of a segment into aligned memory, as the disk has them or will after a sync.
     ReadSegment,
@@ -62,8 +62,8 @@ pub trait Disk: Clone + Send + 'static {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Deletes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// The same, but returns the open file and its size, since its space outlasts its name. Returns `None` if it could not be opened, or
-    /// if it has another name.
+    /// The same, but returns the open file and its size, since its space outlasts its name. Returns `None` if it could not be opened, has
+    /// another name, or is being read.
     fn unlink(&self, name: &str) -> io::Result<Option<(Self::File, u64)>>;
     /// Shortens a file to `bytes`.
     fn truncate(&self, file: &Self::File, bytes: u64) -> io::Result<()>;
@@ -219,6 +219,10 @@ impl Disk for RealDisk {
             // A sync that failed in an earlier process has left pages that pass for written. Those that are still dirty remain.
             fadvise(&file, 0, None, Advice::DontNeed)?;
         }
+        if mode == OpenMode::Read {
+            // This fails if the file is being shortened already, which the reader will notice.
+            let _ = flock(&file, FlockOperation::NonBlockingLockShared);
+        }
         Ok(Arc::new(file))
     }
 
@@ -260,8 +264,10 @@ impl Disk for RealDisk {
         self.remove(name)?;
         Ok(file.ok().and_then(|file| {
             let metadata = file.metadata().ok()?;
-            // Another name may be somebody's backup.
-            (metadata.nlink() == 0).then(|| (Arc::new(file), metadata.len()))
+            // Another name may be somebody's backup, and a reader may be making one.
+            let lock = flock(&file, FlockOperation::NonBlockingLockExclusive);
+            let is_unused = metadata.nlink() == 0 && lock != Err(Errno::WOULDBLOCK);
+            is_unused.then(|| (Arc::new(file), metadata.len()))
         }))
     }
 

@@ -68,8 +68,8 @@ pub fn scan_directory(
     scan_disk(&RealDisk::for_reading(directory), visit)
 }
 
-/// The snapshots of a directory that is not in use, oldest first and ready to be read, and the slot of each file
-/// that cannot be used, with the reason. Nothing is modified.
+/// The snapshots of a directory, oldest first and ready to be read, and the slot of each file that cannot be used, with the
+/// reason. Nothing is modified. A running replica may remove a snapshot, which then keeps its space until it is dropped here.
 pub fn scan_snapshots(
     directory: &Path,
 ) -> Result<(Vec<SnapshotFile<RealDisk>>, snapshot::Refused), OpenError> {

@@ -1,19 +1,52 @@
 //! Snapshots are freed in steps. A handle that is kept open shows how far a file had been shortened.
 
 use std::fs::File;
+use std::path::Path;
 
 use crate::common::snapshots::{OWNER, body, checksum};
 use bytes::Bytes;
 use synod_engine::ids::Slot;
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore};
 use synod_storage::disk::{Disk, RealDisk};
-use synod_storage::snapshot::Snapshots;
+use synod_storage::snapshot::file::SnapshotFile;
 use synod_storage::snapshot::format::{CHUNK_BODY, name};
+use synod_storage::snapshot::{Body, Snapshots};
 
 const STEP: u64 = RealDisk::FREED_BYTES_MAX;
 
 fn length(file: &File) -> u64 {
     file.metadata().unwrap().len()
+}
+
+fn open_files(directory: &Path) -> usize {
+    let handles = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+    let files = handles.filter_map(|handle| handle.path().read_link().ok());
+    let ours = directory.canonicalize().unwrap();
+    files.filter(|file| file.starts_with(&ours)).count()
+}
+
+/// A store with a snapshot of slot 30, whose body this is.
+fn with_snapshot(disk: &RealDisk, content: &[u8]) -> Snapshots<RealDisk> {
+    let mut store = Snapshots::open(disk.clone(), OWNER, 7, None).unwrap();
+    store.begin(Slot(30));
+    store.append(Bytes::copy_from_slice(content));
+    store.finish(checksum(content), Origin::Replayable);
+    assert!(matches!(store.poll(), Some(SnapshotEvent::Durable(_))));
+    store
+}
+
+#[test]
+fn a_snapshot_that_is_being_saved_stays_whole_when_its_replica_removes_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = RealDisk::new(directory.path(), false, true);
+    let content = body(30, STEP as usize);
+    let mut store = with_snapshot(&disk, &content);
+    let mut saved = Body::new(SnapshotFile::open(&disk, OWNER, Slot(30)).unwrap());
+    store.drop_below(Slot(31));
+    assert_eq!(disk.list().unwrap(), []);
+    let parts: Vec<Bytes> = saved.by_ref().collect();
+    saved.finish().unwrap();
+    assert!(parts.concat() == content);
 }
 
 #[test]
@@ -77,17 +110,11 @@ fn what_is_left_of_old_snapshots_is_freed_when_the_urgent_one_ends() {
     for finishes in [true, false] {
         let directory = tempfile::tempdir().unwrap();
         let (mut store, _) = with_two_removals(&RealDisk::new(directory.path(), false, true));
-        let open_files = || {
-            let handles = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
-            let files = handles.filter_map(|handle| handle.path().read_link().ok());
-            let ours = directory.path().canonicalize().unwrap();
-            files.filter(|file| file.starts_with(&ours)).count()
-        };
-        assert_eq!(open_files(), 3);
+        assert_eq!(open_files(directory.path()), 3);
         match finishes {
             true => store.finish(0, Origin::Replayable),
             false => store.abandon(),
         }
-        assert_eq!(open_files(), 0, "{finishes}");
+        assert_eq!(open_files(directory.path()), 0, "{finishes}");
     }
 }

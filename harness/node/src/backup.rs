@@ -64,8 +64,9 @@ impl Label {
 /// Copies the newest snapshot of a data directory, whose replica may be running, into a new file, and checks it on the way.
 pub fn save(directory: &Path, file: &Path) -> anyhow::Result<Label> {
     let identity = identity_of(directory).map_err(usage)?;
-    let (mut snapshots, refused) = scan_snapshots(directory).map_err(usage)?;
-    let newest = snapshots.pop();
+    let (snapshots, refused) = scan_snapshots(directory).map_err(usage)?;
+    // The others are closed, or they would keep their space.
+    let newest = snapshots.into_iter().next_back();
     let is_newer = |slot| newest.as_ref().is_none_or(|file| file.info().slot < slot);
     if let Some((_, why)) = refused.iter().find(|(slot, _)| is_newer(*slot)) {
         anyhow::bail!("{why}; it is the newest snapshot, so save that of another replica");
