@@ -15,12 +15,11 @@ pub mod format;
 mod joined_chunks;
 mod listing;
 mod reader;
+mod urgency;
 mod workers;
 mod writer;
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use synod_engine::ids::Slot;
@@ -42,9 +41,10 @@ pub use format::slot_of_name;
 use format::{CHUNK_BODY, CHUNK_BYTES, CHUNK_HEAD};
 pub use listing::{CompleteSnapshots, Refused, list};
 use reader::{ReadDone, ReadJob};
+use urgency::{Attempt, Urgency};
 use workers::workers;
 pub(crate) use writer::TEMPORARY;
-use writer::{Attempt, Job, Outcome, WriterEvent};
+use writer::{Job, Outcome, WriterEvent};
 
 /// Jobs passed to the writer's thread at a time. The others wait here.
 const WRITER_JOBS_MAX: usize = 32;
@@ -70,7 +70,7 @@ pub struct Snapshots<D: Disk> {
     queued: VecDeque<Job>,
     writer: Worker<Job, Outcome>,
     writer_jobs: usize,
-    is_awaited: Arc<AtomicBool>,
+    urgency: Urgency,
     spare: Vec<AlignedBuffer>,
     backlog: usize,
     reader: Worker<ReadJob, ReadDone>,
@@ -114,9 +114,9 @@ impl<D: Disk> Snapshots<D> {
         signal: Option<Signal>,
     ) -> Result<Snapshots<D>, OpenError> {
         let threads = OpenError::io("starting the threads of", disk.path(""));
-        let is_awaited = Arc::default();
+        let urgency = Urgency::default();
         let (writer, reader) =
-            workers(&disk, owner, seed, Arc::clone(&is_awaited), signal).map_err(threads)?;
+            workers(&disk, owner, seed, urgency.clone(), signal).map_err(threads)?;
         let (complete, refused) = list(&disk, owner)?;
         let is_ahead = |(_, origin): &&(SnapshotInfo, Origin)| *origin == Origin::Ahead;
         let ahead = complete.iter().filter(is_ahead);
@@ -132,7 +132,7 @@ impl<D: Disk> Snapshots<D> {
             queued: VecDeque::new(),
             writer,
             writer_jobs: 0,
-            is_awaited,
+            urgency,
             spare: Vec::new(),
             backlog: 0,
             reader,
@@ -341,7 +341,7 @@ impl<D: Disk> Snapshots<D> {
 impl<D: Disk> Drop for Snapshots<D> {
     /// The end of the process waits for the writer, which may be freeing a large file in steps.
     fn drop(&mut self) {
-        self.is_awaited.store(true, Ordering::Relaxed);
+        self.urgency.set(Attempt::LAST);
     }
 }
 
@@ -366,7 +366,8 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
     }
 
     fn set_urgent(&mut self, is_urgent: bool) {
-        self.is_awaited.store(is_urgent, Ordering::Relaxed);
+        let urgent = is_urgent.then_some(Attempt(self.attempts));
+        self.urgency.set(urgent.unwrap_or(Attempt::NONE));
     }
 
     fn append(&mut self, mut bytes: Bytes) {

@@ -50,6 +50,19 @@ fn a_snapshot_that_is_being_saved_stays_whole_when_its_replica_removes_it() {
 }
 
 #[test]
+fn a_removal_does_not_wait_for_an_urgent_snapshot_that_is_already_written() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = RealDisk::new(directory.path(), false, true);
+    let mut store = with_snapshot(&disk, &body(30, STEP as usize));
+    store.begin(Slot(40));
+    store.set_urgent(true);
+    store.finish(0, Origin::Replayable);
+    store.drop_below(Slot(31));
+    assert!(matches!(store.poll(), Some(SnapshotEvent::Durable(_))));
+    assert_eq!(open_files(directory.path()), 0);
+}
+
+#[test]
 fn old_and_abandoned_snapshots_are_freed_in_steps_even_if_they_were_urgent() {
     let content = Bytes::from(body(30, STEP as usize));
     for finishes in [true, false] {

@@ -1,10 +1,9 @@
 //! The threads that write and read snapshot files.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use super::reader::{ReadDone, ReadJob, Reader};
+use super::urgency::Urgency;
 use super::writer::{Job, Outcome, Writer};
 use super::{Owner, WRITER_JOBS_MAX};
 use crate::config::SNAPSHOT_READS_MAX;
@@ -19,10 +18,10 @@ pub fn workers<D: Disk>(
     disk: &D,
     owner: Owner,
     seed: u64,
-    is_awaited: Arc<AtomicBool>,
+    urgency: Urgency,
     signal: Option<Signal>,
 ) -> io::Result<Workers> {
-    let mut writer = Writer::new(disk.clone(), owner, seed, signal.is_some(), is_awaited);
+    let mut writer = Writer::new(disk.clone(), owner, seed, signal.is_some(), urgency);
     let mut reader = Reader::new(disk.clone(), owner);
     let writer = Worker::new(
         "snapshot-writer",

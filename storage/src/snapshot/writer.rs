@@ -1,8 +1,6 @@
 //! Writes and deletes snapshot files. These operations may block, so they run in the background.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use synod_engine::ids::Slot;
@@ -14,6 +12,7 @@ use super::format::{
     self, CHUNK_BYTES, Footer, Header, add_to_seal, chunk_at, footer_at, seal_chunk,
 };
 use super::joined_chunks::JoinedChunks;
+use super::urgency::{Attempt, Urgency};
 use crate::buffer::AlignedBuffer;
 use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX, rest_since};
 use crate::format::{PAGE, mix};
@@ -24,10 +23,6 @@ pub const TEMPORARY: &str = "snap-new.tmp";
 const UNSYNCED_CHUNKS_MAX: u64 = UNSYNCED_BYTES_MAX / CHUNK_BYTES as u64;
 /// The rest of an old file gets a step after so many chunks, and is then freed twice as fast as the new one grows.
 const CHUNKS_PER_REMOVAL_STEP: u64 = 8;
-
-/// Identifies the attempt that a job belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Attempt(pub u64);
 
 pub enum Job {
     Begin(Attempt, Slot),
@@ -74,9 +69,10 @@ pub struct Writer<D: Disk> {
     seed: u64,
     /// Whether the event loop uses the same real disk, which is then left idle half of the time.
     throttled: bool,
-    /// Whether an urgent snapshot or the end of the process waits for the writer. It then joins chunks, and neither syncs nor rests
-    /// between them. This is not a job, because it also concerns those that are queued.
-    is_awaited: Arc<AtomicBool>,
+    /// While an urgent snapshot or the end of the process waits for the writer, it joins chunks, and neither syncs nor rests
+    /// between them.
+    urgency: Urgency,
+    ended: Attempt,
     current: Option<Current<D::File>>,
     /// What remains of files that an urgent snapshot could not wait for. They go when that attempt ends, at the latest.
     removals: Vec<Removal<D>>,
@@ -104,19 +100,14 @@ fn during(what: &'static str) -> impl FnOnce(io::Error) -> WriteError {
 }
 
 impl<D: Disk> Writer<D> {
-    pub fn new(
-        disk: D,
-        owner: Owner,
-        seed: u64,
-        throttled: bool,
-        is_awaited: Arc<AtomicBool>,
-    ) -> Writer<D> {
+    pub fn new(disk: D, owner: Owner, seed: u64, throttled: bool, urgency: Urgency) -> Writer<D> {
         Writer {
             disk,
             owner,
             seed,
             throttled,
-            is_awaited,
+            urgency,
+            ended: Attempt::NONE,
             current: None,
             removals: Vec::new(),
         }
@@ -127,6 +118,7 @@ impl<D: Disk> Writer<D> {
         let is_removal = matches!(job, Job::Remove(_));
         let outcome = self.carry_out(job);
         if self.current.is_none() && !is_removal {
+            self.ended = outcome.attempt;
             self.removals.clear();
         }
         outcome
@@ -161,7 +153,7 @@ impl<D: Disk> Writer<D> {
                 }
                 outcome(attempt, WriterEvent::Nothing)
             }
-            Job::Remove(slots) => outcome(Attempt(0), self.remove(slots)),
+            Job::Remove(slots) => outcome(Attempt::NONE, self.remove(slots)),
         }
     }
 
@@ -234,7 +226,7 @@ impl<D: Disk> Writer<D> {
         let number = current.chunks;
         let memory = buffer.as_mut_slice();
         let (total, crc) = seal_chunk(memory, current.header.nonce, number, bytes);
-        let is_awaited = self.is_awaited.load(Ordering::Relaxed);
+        let is_awaited = self.urgency.outlasts(self.ended);
         let write = |at, chunks: &[u8]| self.disk.write_at(&current.file, at, chunks);
         current
             .joined
@@ -325,7 +317,7 @@ impl<D: Disk> Writer<D> {
 
     /// The chunks of the next snapshot wait for this, unless they are urgent.
     fn remove_file(&mut self, name: &str) -> io::Result<()> {
-        let is_awaited = || self.is_awaited.load(Ordering::Relaxed);
+        let is_awaited = || self.urgency.outlasts(self.ended);
         let rest = remove_gradually(&self.disk, name, self.throttled, is_awaited)?;
         self.removals.extend(rest);
         Ok(())
