@@ -1,5 +1,6 @@
 """Runs of `synod` for targets.py and pairs.py, and the figures of their results."""
 
+import contextlib
 import functools
 import json
 import math
@@ -17,6 +18,12 @@ TLS = ("raft-rs", "tls")
 SPARE_S = 600
 # A run that the hypervisor has disturbed is repeated for so long at most.
 REPEAT_S = 40
+# The seconds that are measured and those of the warm-up, for runs that may have to be shortened.
+LENGTHS = ((5, 2), (2, 1), (1, 1))
+
+
+class Outgrown(Exception):
+    """The log of a library needed more files than were prepared for it."""
 
 
 class Runs:
@@ -56,8 +63,7 @@ class Runs:
         result = self.least_disturbed(command, seconds)
         if result.get("machine_use"):
             self.stolen.append(stolen(result))
-        new_files = result.get("replica_counters", {}).get("wal_segments_created", 0)
-        self.new_files.setdefault(system, []).append(new_files)
+        self.new_files.setdefault(system, []).append(new_files(result))
         # A run that is confined to one core names another machine than the rest of its table.
         self.last = self.last if self.prefix else result
         return result
@@ -80,6 +86,21 @@ class Runs:
         """A list of results for each subject."""
         return self.in_turns([functools.partial(self.run, flags, subject, **times) for subject in subjects])
 
+    def several_in_prepared_files(self, flags, subjects):
+        """Like `several`. The log of a library only grows, and files that it makes beside the load slow it down. As soon as one does,
+        all begin anew with shorter runs."""
+
+        def run(subject, length):
+            result = self.run(flags, subject, *length)
+            if subject != SYNOD and new_files(result) and length != LENGTHS[-1]:
+                raise Outgrown
+            return result
+
+        for length in LENGTHS:
+            self.new_files.clear()
+            with contextlib.suppress(Outgrown):
+                return self.in_turns([functools.partial(run, subject, length) for subject in subjects])
+
     def in_turns(self, ways):
         """A list of results for each of these functions. They take turns, and each round begins with another one."""
         results = [[] for _ in ways]
@@ -100,6 +121,10 @@ def problems(result):
 
 def own_connections(clients, outstanding):
     return ["--clients", clients, "--connections", clients, "--outstanding", outstanding]
+
+
+def new_files(result):
+    return result.get("replica_counters", {}).get("wal_segments_created", 0)
 
 
 def quota_pauses(result):

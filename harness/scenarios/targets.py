@@ -48,9 +48,9 @@ def against_libraries(runs, flags, targets, figure=throughput):
     """Synod's results, and its figure divided by that of each library. `targets` has one for each transport, for the fastest library there."""
     name, judge, worst = ("commands/s", at_least, min) if figure is throughput else (figure.__name__, at_most, max)
     subjects = [(library, transport) for transport in targets for library in LIBRARIES]
-    synod, *others = runs.several(flags, (SYNOD, *subjects))
+    synod, *others = runs.several_in_prepared_files(flags, (SYNOD, *subjects))
     found = {subject: ratios(synod, results, figure) for subject, results in zip(subjects, others)}
-    figures = {name: summary(map(figure, synod))}
+    figures = {name: summary(map(figure, synod)), "seconds in a run": {"value": synod[0]["seconds"]}}
     for transport, target in targets.items():
         each = {library: found[library, transport] for library in LIBRARIES}
         figures[f"{name} / fastest over {transport.upper()}"] = judge(target, worst(each.values(), key=statistics.median))
