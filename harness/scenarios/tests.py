@@ -1,0 +1,149 @@
+#!/usr/bin/env python3
+"""Tests what the scenarios make of results, without running a cluster. Needs Python 3.8 and nothing else.
+
+    harness/scenarios/tests.py
+"""
+
+import argparse
+import json
+import pathlib
+import subprocess
+import sys
+import unittest
+
+sys.dont_write_bytecode = True
+import pairs
+import runs
+import targets
+from runs import SYNOD, TCP
+
+HERE = pathlib.Path(__file__).resolve().parent
+RECORDED = json.loads((HERE.parent / "tests" / "results" / "peak" / "result.json").read_text())
+
+
+class MadeUpRuns(runs.Runs):
+    """Each result is a recorded one, with the changes that `answer` returns for the flags of its command."""
+
+    def __init__(self, answer, repeat=3, **limits):
+        super().__init__(argparse.Namespace(repeat=repeat, programs=None), **limits)
+        self.answer, self.asked = answer, []
+
+    def call(self, command, seconds):
+        flags = {**dict(zip(command[1::2], command[2::2])), "--seconds": seconds}
+        self.asked.append(flags)
+        return {**RECORDED, "system": flags["--system"], "seconds": seconds, "replica_counters": {}, **self.answer(flags)}
+
+    def values_of(self, flag):
+        return [flags[flag] for flags in self.asked]
+
+
+def outgrowing(system, seconds):
+    """That system makes new files in runs of at least that length."""
+
+    def answer(flags):
+        has_outgrown = flags["--system"] == system and flags["--seconds"] >= seconds
+        return {"replica_counters": {"wal_segments_created": 3 if has_outgrown else 0}}
+
+    return answer
+
+
+class Running(unittest.TestCase):
+    def test_each_round_begins_with_another_system(self):
+        made_up = MadeUpRuns(lambda _: {})
+        synod, tcp = made_up.several([], (SYNOD, TCP))
+        self.assertEqual(made_up.values_of("--transport"), ["quic", "tcp", "tcp", "quic", "quic", "tcp"])
+        self.assertEqual([result["system"] for result in synod + tcp], 3 * ["synod"] + 3 * ["raft-rs"])
+
+    def test_the_least_disturbed_attempt_counts_whatever_its_figures_and_no_problem_is_forgotten(self):
+        attempts = [
+            {"machine_use": {"stolen_cores": 0.5}, "throughput_per_s": 9, "problems": ["one was lost"]},
+            {"machine_use": {"stolen_cores": 0.01}, "throughput_per_s": 1},
+        ]
+        made_up = MadeUpRuns(lambda _: attempts.pop(0), stolen_max=0.02)
+        self.assertEqual(runs.throughput(made_up.run([])), 1)
+        self.assertEqual((made_up.discarded, made_up.failures), (1, [f"synod in {RECORDED['name']}: one was lost"]))
+
+    def test_only_a_later_rate_is_excused(self):
+        made_up = MadeUpRuns(lambda _: {"problems": ["the rate was not held", "one was lost"]})
+        made_up.run([])
+        made_up.run([])
+        made_up.excuse_rate(2)
+        self.assertEqual([failure.partition(": ")[2] for failure in made_up.failures], ["the rate was not held", *2 * ["one was lost"]])
+
+    def test_a_fault_without_an_effect_is_a_problem(self):
+        fault = {"fault": "transfer 2", "took_effect": False, "evidence": "it was refused"}
+        self.assertEqual(len(runs.problems({**RECORDED, "faults": [fault, {**fault, "took_effect": True}]})), 1)
+
+
+class Libraries(unittest.TestCase):
+    def row(self, answer):
+        made_up = MadeUpRuns(answer)
+        return made_up, targets.against_libraries(made_up, [], {"tcp": 1.25})[1]
+
+    def test_all_get_shorter_runs_if_one_outgrows_its_files(self):
+        made_up, figures = self.row(outgrowing("openraft", 5))
+        self.assertEqual(made_up.values_of("--seconds"), 3 * [5] + 12 * [2])
+        self.assertEqual((figures["seconds in a run"]["value"], made_up.new_files["openraft"]), (2, [0, 0, 0]))
+
+    def test_the_files_that_even_the_shortest_runs_lack_are_reported(self):
+        made_up, figures = self.row(outgrowing("openraft", 1))
+        self.assertEqual((figures["seconds in a run"]["value"], made_up.new_files["openraft"]), (1, [3, 3, 3]))
+
+    def test_no_run_is_shortened_for_the_sake_of_synod(self):
+        made_up, _ = self.row(outgrowing("synod", 5))
+        self.assertEqual(made_up.values_of("--seconds"), 12 * [5])
+
+    def test_a_target_applies_to_the_fastest_one(self):
+        rates = {"synod": 120, "raft-rs": 60, "openraft": 100, "omnipaxos": 80}
+        _, figures = self.row(lambda flags: {"throughput_per_s": rates[flags["--system"]]})
+        found = figures["commands/s / fastest over TCP"]
+        self.assertEqual((found["value"], found["met"]), (1.2, False))
+
+    def test_a_target_for_latency_does_too(self):
+        medians = {"synod": 80, "raft-rs": 200, "openraft": 160, "omnipaxos": 100}
+        found = targets.lone(MadeUpRuns(lambda flags: {"latency_us": {"p50": medians[flags["--system"]]}}))["p50 / fastest over TCP"]
+        self.assertEqual((found["value"], found["met"]), (0.8, False))
+
+
+class Figures(unittest.TestCase):
+    def test_the_median_decides(self):
+        self.assertEqual(runs.at_least(2, [3, 1, 2]), {"value": 2, "range": [1, 3], "target": ">= 2", "met": True, "met_by": "2 of 3"})
+        self.assertFalse(runs.at_most(2, [0, 2.1, 2.1])["met"])
+
+    def test_a_miss_is_not_rounded_away(self):
+        self.assertFalse(runs.at_least(1.1, 1.0999)["met"])
+
+    def test_the_cost_of_a_slot_is_found_again(self):
+        def result(commands):
+            return {"acknowledged_total": 10 * commands, "verification": {"slots": 10}, "replica_cpu_us_per_command": 0.64 + 290 / commands}
+
+        of_slot, of_command = runs.slot_cpu([result(commands) for commands in (33, 460, 6200)])
+        self.assertEqual((round(of_slot, 6), round(of_command, 6)), (290, 0.64))
+
+    def test_pairs_are_divided_one_by_one(self):
+        found = pairs.compare([1, 100], [2, 200], lambda figure: figure)
+        self.assertEqual((round(found["ratio"], 6), round(found["error"], 6)), (2, 0))
+        found = pairs.compare([1, 1], [2, 0.5], lambda figure: figure)
+        self.assertEqual((round(found["ratio"], 6), round(found["error"], 3)), (1, 0.693))
+
+    def test_a_table_has_the_rows_of_one_machine_in_their_order(self):
+        rows = [{"name": "kills", "machine": "this"}, {"name": "calm", "machine": "other"}, {"name": "lone", "machine": "this", "is_old": True}]
+        self.assertEqual(targets.with_row(rows, {"name": "lone", "machine": "this"}), [{"name": "lone", "machine": "this"}, rows[0]])
+
+
+class Programs(unittest.TestCase):
+    def test_the_rows_of_the_link_exist(self):
+        self.assertEqual({name for name, *_ in targets.chosen("link")}, set(targets.LINK))
+
+    def test_each_one_explains_itself(self):
+        programs = [path for path in HERE.glob("*.py") if path.read_text().startswith("#!")]
+        self.assertGreater(len(programs), 1)
+        for program in programs:
+            with self.subTest(program.name):
+                done = subprocess.run([program, "--help"], capture_output=True, text=True, timeout=60)
+                self.assertEqual((done.returncode, done.stderr), (0, ""))
+                self.assertIn("usage", done.stdout)
+
+
+if __name__ == "__main__":
+    unittest.main()
