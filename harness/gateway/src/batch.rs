@@ -16,6 +16,8 @@ pub struct Batch {
     pub draft: Draft,
     /// Replies that are known already, one after the other.
     ready: BytesMut,
+    /// The length of those that are within transactions.
+    item_bytes: usize,
     parts: Vec<(Protocol, Part)>,
 }
 
@@ -39,6 +41,15 @@ pub enum Item {
     Store(Plan),
 }
 
+impl Item {
+    fn ready_bytes(&self) -> usize {
+        match self {
+            Item::Ready(reply) => reply.len(),
+            Item::Store(_) => 0,
+        }
+    }
+}
+
 /// What a batch needs of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
@@ -54,6 +65,7 @@ impl Batch {
         Batch {
             draft: Draft::whole(now),
             ready: BytesMut::new(),
+            item_bytes: 0,
             parts: Vec::new(),
         }
     }
@@ -68,7 +80,7 @@ impl Batch {
 
     /// Whether the replies that are known already take more than a connection has for itself.
     pub fn has_long_replies(&self) -> bool {
-        self.ready.len() > OWN_BYTES
+        self.ready.len() + self.item_bytes > OWN_BYTES
     }
 
     pub fn access(&self) -> Access {
@@ -80,11 +92,19 @@ impl Batch {
         }
     }
 
+    pub fn watches(&self) -> bool {
+        let mut parts = self.parts.iter();
+        parts.any(|(_, part)| matches!(part, Part::Watch(_)))
+    }
+
     pub fn len(&self) -> usize {
         self.parts.len()
     }
 
     pub fn push(&mut self, protocol: Protocol, part: Part) {
+        if let Part::Exec { items, .. } = &part {
+            self.item_bytes += items.iter().map(Item::ready_bytes).sum::<usize>();
+        }
         self.parts.push((protocol, part));
     }
 

@@ -58,7 +58,8 @@ impl<'a> Conversation<'a> {
 
     /// The memory that a transaction and what it watches occupy.
     pub fn held_bytes(&self) -> usize {
-        self.watch.bytes() + self.transaction.as_ref().map_or(0, Transaction::bytes)
+        let transaction = self.transaction.as_ref();
+        self.watch.bytes() + transaction.map_or(0, Transaction::held_bytes)
     }
 
     /// Takes a command, and adds its reply to the batch.
@@ -94,6 +95,9 @@ impl<'a> Conversation<'a> {
 
     /// Writes the replies to a batch.
     pub fn answer(&mut self, batch: Batch, answer: Result<Outcomes<'_>, &str>, out: &mut BytesMut) {
+        if answer.is_err() && batch.watches() {
+            self.watch.spoil();
+        }
         let watched = batch.finish(answer, out);
         self.watch.add(watched, self.shared.command_bytes_max());
     }
@@ -233,7 +237,7 @@ impl<'a> Conversation<'a> {
                 Ok(())
             }),
         }
-        if transaction.is_too_long(bytes_max) {
+        if transaction.bytes() > bytes_max {
             *transaction = Transaction::new();
             transaction.spoil();
             return Err(self.too_long());
@@ -253,7 +257,7 @@ impl<'a> Conversation<'a> {
             return Ok(Next::Repeat);
         }
         let watch = std::mem::take(&mut self.watch);
-        if transaction.is_spoiled() {
+        if transaction.is_spoiled() || watch.is_spoiled() {
             return Err(Complaint::Aborted);
         }
         if bytes > self.shared.command_bytes_max() {
@@ -281,8 +285,8 @@ impl<'a> Conversation<'a> {
                 own.forbid_query();
             }
             Ok(Part::Watch(keys))
-        })?;
-        Ok(match placed {
+        });
+        Ok(match placed.inspect_err(|_| self.watch.spoil())? {
             // The next command may be an EXEC, which needs the values.
             Next::Go => Next::Answer,
             other => other,

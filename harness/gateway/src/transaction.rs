@@ -6,7 +6,6 @@ use crate::batch::Item;
 use crate::commands::StoreFn;
 use crate::complaint::Complaint;
 use crate::draft::Draft;
-use crate::limits::PIPELINE_MAX;
 use crate::reply::{Protocol, Replies};
 use crate::request::Arguments;
 use crate::shape::Plan;
@@ -39,12 +38,14 @@ impl Transaction {
         self.is_spoiled
     }
 
+    /// Every command adds to this, so its limit is one on their number too.
     pub fn bytes(&self) -> usize {
         self.draft.bytes() + self.ready_bytes
     }
 
-    pub fn is_too_long(&self, bytes_max: usize) -> bool {
-        self.bytes() > bytes_max || self.items.len() > PIPELINE_MAX
+    /// The memory that it occupies.
+    pub fn held_bytes(&self) -> usize {
+        self.bytes() + self.items.capacity() * size_of::<Item>()
     }
 
     /// Adds a command to the store.

@@ -18,6 +18,7 @@ pub struct Watched {
 pub struct Watch {
     values: Vec<Watched>,
     bytes: usize,
+    is_spoiled: bool,
 }
 
 impl Watched {
@@ -57,6 +58,15 @@ impl Watch {
         if self.bytes > bytes_max {
             self.values = Vec::new();
         }
+    }
+
+    /// Some keys could not be watched. That never happens in Redis, so a client may not have noticed.
+    pub fn spoil(&mut self) {
+        self.is_spoiled = true;
+    }
+
+    pub fn is_spoiled(&self) -> bool {
+        self.is_spoiled
     }
 
     pub fn clear(&mut self) {

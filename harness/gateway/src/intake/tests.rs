@@ -1,6 +1,7 @@
 //! Bytes in, bytes out: a conversation with the state machine itself in the place of the cluster.
 
 mod hostile;
+mod transactions;
 mod wire;
 
 use synod_engine::machine::KvMachine;

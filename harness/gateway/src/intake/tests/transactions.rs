@@ -1,0 +1,58 @@
+//! Transactions at their limits, and after errors.
+
+use super::*;
+
+const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.";
+
+/// A client of Redis need not look at the reply to WATCH, which can't fail there.
+#[test]
+fn a_transaction_does_nothing_if_its_keys_could_not_be_watched() {
+    let shared = shared(None);
+    for is_refused in [false, true] {
+        let mut talk = Talk::new(&shared);
+        if is_refused {
+            let key = "k".repeat(1 << 16);
+            let watch = format!("*3\r\n$5\r\nwatch\r\n$1\r\na\r\n$65536\r\n{key}\r\n");
+            assert!(talk.send(watch.as_bytes()).starts_with(b"-ERR the key"));
+        } else {
+            talk.intake.input.extend_from_slice(b"watch a\n");
+            let (mut batch, mut out) = (Batch::new(UnixMs(1)), BytesMut::new());
+            talk.intake.take(&mut batch);
+            talk.intake.answer(batch, Err("CLUSTERDOWN no"), &mut out);
+        }
+        talk.expect(&[
+            ("watch b", "+OK"),
+            ("multi", "+OK"),
+            ("set a 1", "+QUEUED"),
+            ("exec", ABORTED),
+            ("multi", "+OK"),
+            ("incr a", "+QUEUED"),
+            ("exec", "*1|:1"),
+        ]);
+    }
+}
+
+#[test]
+fn replies_in_transactions_count_as_those_outside_do() {
+    let shared = shared(None);
+    let mut talk = Talk::new(&shared);
+    let commands = "multi\ncommand\nexec\n".repeat(100);
+    talk.intake.input.extend_from_slice(commands.as_bytes());
+    let (mut batch, mut out) = (Batch::new(UnixMs(1)), BytesMut::new());
+    assert_eq!(talk.intake.take(&mut batch), Rest::Commands);
+    assert!(batch.has_long_replies());
+    talk.intake.answer(batch, Ok(Outcomes::default()), &mut out);
+    assert!(out.len() < 2 * OWN_BYTES, "{}", out.len());
+}
+
+/// The pipelines of redis-py are transactions.
+#[test]
+fn a_transaction_may_have_more_commands_than_a_batch() {
+    let shared = shared(None);
+    let mut talk = Talk::new(&shared);
+    talk.send(format!("multi\n{}", "incr a\n".repeat(5_000)).as_bytes());
+    give_back(&mut talk.intake.input);
+    assert!(talk.intake.held_bytes() > 5_000 * size_of::<crate::batch::Item>());
+    let replies = talk.send(b"exec\n");
+    assert!(replies.starts_with(b"*5000\r\n:1\r\n") && replies.ends_with(b":5000\r\n"));
+}
