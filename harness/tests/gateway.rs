@@ -1,6 +1,7 @@
 //! Redis clients in front of a cluster.
 
 mod tools;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::path::Path;

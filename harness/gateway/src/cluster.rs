@@ -12,6 +12,7 @@ use synod_engine::wire::client::LENGTH_BYTES;
 use synod_transport::client::{OUTSTANDING_BYTES_MAX, SessionError};
 use synod_transport::{Client, ClientConfig, ClientError};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::batch::Access;
 use crate::counters::Event;
@@ -135,8 +136,11 @@ impl Cluster {
     }
 
     async fn read(&self, question: Bytes, shared: &Shared) -> Replied {
-        let _room = self.reader.enter(question.len()).await;
-        let answer = self.reader.inner.query(question).await;
+        let answer = timeout(self.deadline, async {
+            let _room = self.reader.enter(question.len()).await;
+            self.reader.inner.query(question).await
+        });
+        let answer = answer.await.map_err(|error| unanswered(&error, shared))?;
         answer.map_err(|error| unanswered(&error, shared))
     }
 
@@ -182,13 +186,17 @@ impl Cluster {
         Ok(whole.freeze())
     }
 
+    /// All waits share one deadline. A command that was first sent after it would surprise a client that has given up.
     async fn write(&self, connection: u64, command: Bytes, shared: &Shared) -> Replied {
         let at = connection as usize % SESSIONS;
         let bytes = command.len();
-        let _room = self.sessions[at].enter(bytes).await;
-        let client = self.client(at).await;
+        let until = Instant::now() + self.deadline;
+        let turn = async { (self.sessions[at].enter(bytes).await, self.client(at).await) };
+        let turn = timeout_at(until, turn).await;
+        let (_room, client) = turn.map_err(|error| unanswered(&error, shared))?;
         let client = client.map_err(|error| unanswered(&error, shared))?;
-        match client.call(command).await {
+        let reply = timeout_at(until, client.call(command)).await;
+        match reply.map_err(|_| uncertain(shared))? {
             Ok(reply) if reply.is_empty() => {
                 shared.counters.count(Event::Dropped);
                 Err(errors::DROPPED)
@@ -216,11 +224,7 @@ impl Cluster {
 
     /// A client with an open session. If the cluster has forgotten it, or refused something for good, there will be another.
     async fn client(&self, at: usize) -> Result<Arc<Client>, ClientError> {
-        let slot = &self.sessions[at].inner;
-        let Ok(mut slot) = tokio::time::timeout(self.deadline, slot.lock()).await else {
-            let detail = "others are waiting for one".to_owned();
-            return Err(ClientError::Connect { detail });
-        };
+        let mut slot = self.sessions[at].inner.lock().await;
         if let Some(client) = &*slot
             && client.session().is_some()
         {
@@ -261,7 +265,7 @@ pub fn outcomes(reply: &[u8]) -> Result<Outcomes<'_>, &'static str> {
     }
 }
 
-fn unanswered(error: &ClientError, shared: &Shared) -> &'static str {
+fn unanswered(error: &dyn std::error::Error, shared: &Shared) -> &'static str {
     tracing::debug!(%error, "the cluster does not answer");
     shared.counters.count(Event::Unanswered);
     errors::DOWN

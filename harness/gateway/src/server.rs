@@ -27,6 +27,8 @@ use crate::limits::{HANDSHAKE_TIME_MAX, INPUT_BYTES_MAX, OUTPUT_BYTES_MAX};
 use crate::shared::{Password, Shared};
 use crate::tls::{TlsFiles, acceptor};
 
+/// Between two attempts at the start. A cluster that has no place for another client says so at once.
+const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 /// Commands under way in one session: more than there can be connections.
 const OUTSTANDING_MAX: u32 = 32_768;
 /// The most connections that can be allowed.
@@ -163,6 +165,7 @@ async fn connect(gateway: &Gateway) -> anyhow::Result<()> {
             }
             Err(error @ (ClientError::Connect { .. } | ClientError::Unanswered { .. })) => {
                 tracing::warn!(%error, "waiting for the cluster");
+                tokio::time::sleep(CONNECT_PAUSE).await;
             }
             Err(error) => return Err(failed(error)),
         }

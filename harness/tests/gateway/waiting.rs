@@ -1,0 +1,63 @@
+//! A gateway whose cluster has no place or no leader for it.
+
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Signal, kill_process};
+
+use super::{Gateway, start_all};
+use crate::common::{Files, directory, synod, wait_until};
+
+#[test]
+fn a_gateway_that_finds_no_place_pauses_between_its_attempts() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    files.configure("[limits]\nclients_max = 1\n");
+    let _replicas = start_all(&files);
+    let _first = Gateway::start(&files, &[]);
+    let (log, started) = (directory.path().join("second.log"), Instant::now());
+    let child = synod()
+        .args(["gateway", "--exit-with-parent", "--listen", "127.0.0.1:0"])
+        .arg("--config")
+        .arg(files.client_config())
+        .stdin(Stdio::piped())
+        .stderr(std::fs::File::create(&log).expect("a file"))
+        .spawn();
+    let child = child.expect("it starts");
+    let _second = Gateway { child, port: 0 };
+    let attempts = || {
+        let said = std::fs::read_to_string(&log).expect("its log");
+        said.matches("waiting for the cluster").count() as u64
+    };
+    wait_until("it does not try again", || attempts() >= 2);
+    assert!(attempts() <= 1 + started.elapsed().as_secs());
+}
+
+/// Its client would have given up by then.
+#[test]
+fn a_write_that_has_waited_for_a_session_is_not_sent_after_its_deadline() {
+    const DEADLINE: Duration = Duration::from_secs(3);
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let replicas = start_all(&files);
+    let toml = files.client_toml().replace("= 20000", "= 3000");
+    std::fs::write(files.client_config(), toml).expect("written");
+    let gateway = Gateway::start(&files, &[]);
+    // The first and the ninth connection share a session, which is not open yet.
+    let mut clients: Vec<_> = (0..9).map(|_| gateway.client()).collect();
+    kill_process(replicas[&1].id(), Signal::STOP).expect("our child");
+    let set = redis::cmd("SET").arg("a").arg(1).get_packed_command();
+    for at in [0, 8] {
+        clients[at].send_packed_command(&set).expect("sent");
+        std::thread::sleep(DEADLINE / 20);
+    }
+    let mut code_of = |at: usize| {
+        let reply = clients[at].recv_response().expect("a reply");
+        let error = reply.extract_error().err();
+        error.and_then(|error| error.code().map(str::to_owned))
+    };
+    assert_eq!(code_of(0).as_deref(), Some("CLUSTERDOWN"));
+    std::thread::sleep(DEADLINE / 2);
+    kill_process(replicas[&1].id(), Signal::CONT).expect("our child");
+    assert_eq!(code_of(8).as_deref(), Some("CLUSTERDOWN"));
+}
