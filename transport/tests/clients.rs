@@ -2,6 +2,7 @@
 
 mod dropped;
 mod learned;
+mod misused;
 mod orders;
 mod sought;
 

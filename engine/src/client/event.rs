@@ -93,6 +93,12 @@ pub enum SubmitError {
         /// The limit.
         bytes_max: usize,
     },
+    /// The bytes are not `count` × (length u32 | command), or `count` is zero.
+    #[error("this is not a run of {count} × (length u32 | command), with at least one of them")]
+    Malformed {
+        /// The number of commands that was given.
+        count: u32,
+    },
     /// The session has failed.
     #[error(transparent)]
     Failed(#[from] SessionError),

@@ -2,6 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::SubmitError;
 use crate::ids::{CommandNumber, SessionId, Time};
 use crate::queue::Queue;
 use crate::wire::client::{
@@ -62,10 +63,6 @@ impl Runs {
         }
     }
 
-    pub fn run_bytes_max(&self) -> usize {
-        self.run_bytes_max
-    }
-
     pub fn acknowledged(&self) -> CommandNumber {
         self.acknowledged
     }
@@ -101,12 +98,20 @@ impl Runs {
         }
     }
 
+    /// Whether a caller has given a run that can be sent.
+    pub fn check(&self, commands: &[u8], count: u32) -> Result<(), SubmitError> {
+        let (bytes, bytes_max) = (commands.len(), self.run_bytes_max);
+        if bytes > bytes_max {
+            return Err(SubmitError::TooLong { bytes, bytes_max });
+        }
+        match count > 0 && check_run(commands, count).is_ok() {
+            true => Ok(()),
+            false => Err(SubmitError::Malformed { count }),
+        }
+    }
+
+    /// The run has passed [`Runs::check`].
     pub fn append(&mut self, now: Time, commands: Bytes, count: u32) -> CommandNumber {
-        assert!(count > 0, "a run holds at least one command");
-        assert!(
-            check_run(&commands, count).is_ok(),
-            "the run is not {count} × (length u32 | command)"
-        );
         let first = self.next;
         self.next = first.plus(count);
         self.bytes += commands.len();

@@ -148,7 +148,7 @@ impl Session {
             }
         }
         let bytes = commands.len();
-        self.check_length(bytes)?;
+        self.runs.check(&commands, count)?;
         let commands_max = self
             .config
             .outstanding_max
@@ -164,14 +164,6 @@ impl Session {
             self.retry_factor = 1;
         }
         Ok(self.runs.append(now, commands, count))
-    }
-
-    fn check_length(&self, bytes: usize) -> Result<(), SubmitError> {
-        let bytes_max = self.runs.run_bytes_max();
-        match bytes > bytes_max {
-            true => Err(SubmitError::TooLong { bytes, bytes_max }),
-            false => Ok(()),
-        }
     }
 
     /// The number of unanswered commands.

@@ -104,7 +104,9 @@ impl From<SubmitError> for ClientError {
         match error {
             SubmitError::WouldExceed { commands_max } => ClientError::WouldExceed { commands_max },
             SubmitError::Failed(failure) => ClientError::Session(failure),
-            SubmitError::NotOpen | SubmitError::TooLong { .. } => ClientError::Submit(error),
+            SubmitError::NotOpen | SubmitError::TooLong { .. } | SubmitError::Malformed { .. } => {
+                ClientError::Submit(error)
+            }
         }
     }
 }

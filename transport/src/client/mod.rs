@@ -188,10 +188,7 @@ impl Client {
     }
 
     /// Submits a run of `count` commands, encoded as count × (length u32 | command). This never waits. After
-    /// [`ClientError::WouldExceed`], nothing has been submitted.
-    ///
-    /// # Panics
-    /// If `commands` is not encoded like this.
+    /// an error, such as [`ClientError::WouldExceed`], nothing has been submitted.
     pub fn submit(&self, commands: Bytes, count: u32) -> Result<CommandNumber, ClientError> {
         self.submit_by(count, |session, now| session.submit(now, commands, count))
     }

@@ -50,9 +50,6 @@ impl Client {
 
     /// Like [`Client::submit`], but [`Client::arrived`] returns [`Arrived::Held`](super::Arrived::Held) as soon as every replica has the
     /// commands in memory, unless their replies come first. [`Client::call_replicated`] says what that is worth.
-    ///
-    /// # Panics
-    /// If `commands` is not encoded like this.
     pub fn submit_replicated(
         &self,
         commands: Bytes,

@@ -33,7 +33,7 @@ impl Session {
             return Err(failure.clone().into());
         }
         let bytes = queries.len();
-        self.check_length(bytes)?;
+        self.runs.check(&queries, count)?;
         let commands_max = self.config.outstanding_max;
         let pending = self.queries.runs();
         let outstanding = self.outstanding_queries() + u64::from(count);

@@ -1,0 +1,22 @@
+//! A mistake of one caller does not concern the others who share its connections.
+
+use super::*;
+
+#[tokio::test]
+async fn a_run_that_is_empty_or_malformed_is_refused_and_the_client_goes_on() {
+    let cluster = Cluster::new(1);
+    Echo::spawn(cluster.start(1), leader(1, 1));
+    let client = connect(&cluster, 1).await;
+    for (run, count) in [(Bytes::new(), 0), (run_of(1, 2, 0), 3)] {
+        for refused in [
+            client.submit(run.clone(), count),
+            client.submit_replicated(run.clone(), count),
+            client.submit_queries(run, count),
+        ] {
+            let said = refused.expect_err("it is no run").to_string();
+            assert!(said.contains("a run of"), "{said}");
+        }
+    }
+    client.submit(run_of(1, 2, 0), 2).expect("a run");
+    take_all(&client, 2).await;
+}
