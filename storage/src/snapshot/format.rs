@@ -69,7 +69,9 @@ pub fn name(slot: Slot) -> String {
 
 pub fn slot_of_name(name: &str) -> Option<Slot> {
     let digits = name.strip_prefix(PREFIX)?.strip_suffix(".snap")?;
-    digits.parse().ok().map(Slot)
+    let slot = Slot(digits.parse().ok()?);
+    // With another number of digits, it is somebody else's file.
+    (self::name(slot) == name).then_some(slot)
 }
 
 /// The number of chunks for a body of this size.
@@ -250,6 +252,7 @@ mod tests {
         for other in [
             "snap-0000000000000001.tmp",
             "snap-x.snap",
+            "snap-20270105.snap",
             "wal-0000000000000001.seg",
         ] {
             assert_eq!(slot_of_name(other), None, "{other}");
