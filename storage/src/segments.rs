@@ -308,9 +308,17 @@ impl<D: Disk> Segments<D> {
 
     fn order_missing(&mut self) {
         while self.allocator_jobs < ALLOCATOR_JOBS_MAX
-            && self.prepared.len() + self.preparing < self.ready_wanted
+            && self.prepared.len() + self.preparing < self.wanted()
         {
             self.order(Job::Prepare);
+        }
+    }
+
+    /// How many segments should be ready. After a shortage, the log can't use the reserve until another one has been prepared.
+    fn wanted(&self) -> usize {
+        match self.shortage {
+            Some(_) => self.ready_wanted.max(SEGMENTS_RESERVED + 1),
+            None => self.ready_wanted,
         }
     }
 
@@ -322,7 +330,7 @@ impl<D: Disk> Segments<D> {
 
     /// Whether the allocator waits for space. While enough segments are ready it does not try again, so it would not notice any.
     pub fn is_full(&self) -> bool {
-        let is_trying = self.prepared.len() < self.ready_wanted;
+        let is_trying = self.prepared.len() < self.wanted();
         (is_trying && self.shortage == Some(Shortage::Room)) || self.retries.is_full()
     }
 

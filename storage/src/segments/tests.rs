@@ -81,6 +81,23 @@ fn a_disk_does_not_count_as_full_while_the_log_has_all_that_it_needs() {
 }
 
 #[test]
+fn the_log_goes_on_after_a_shortage_even_if_it_wants_no_more_than_the_reserve() {
+    let options = Options {
+        segments_ready: 1,
+        segments_at_start: 3,
+        ..options()
+    };
+    let mut segments = open(&initialised(), None, &options);
+    collect_until(&mut segments, |segments| segments.prepared.len() == 3);
+    segments.preparing += 1;
+    segments.note_full("one more for the start", true);
+    assert!(segments.begin(Slot::ZERO) && segments.begin(Slot::ZERO));
+    assert!(segments.is_full());
+    segments.collect().unwrap();
+    assert!(segments.begin(Slot::ZERO));
+}
+
+#[test]
 fn a_lack_of_file_handles_is_no_full_disk() {
     let mut segments = opened();
     segments.note_full("too many open files", false);
