@@ -215,6 +215,10 @@ impl<D: Disk> SegmentAllocator<D> {
 
     fn told(&self, job: Job, error: &io::Error) -> String {
         let (what, name) = match job {
+            Job::Renew(sequence) if error.kind() == io::ErrorKind::WouldBlock => (
+                "waiting for a write of an earlier process to",
+                sequence.segment_name(),
+            ),
             Job::Renew(sequence) => ("preparing segment", sequence.segment_name()),
             Job::Prepare => ("preparing segment", self.next.segment_name()),
             Job::Recycle(sequence) => ("recycling segment", sequence.ready_name()),
@@ -227,7 +231,7 @@ impl<D: Disk> SegmentAllocator<D> {
     fn renew(&mut self, sequence: Sequence) -> io::Result<Prepared<D::File>> {
         let name = sequence.segment_name();
         let old = self.identity_of(&name)?.unwrap_or(SegmentIdentity(0));
-        let file = self.disk.open(&name, OpenMode::Segment)?;
+        let file = self.disk.open(&name, OpenMode::EmptySegment)?;
         let identity = self.write_header(&file, sequence, old)?;
         self.next = self.next.max(sequence.next());
         Ok(Prepared {

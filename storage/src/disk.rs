@@ -34,6 +34,9 @@ pub enum OpenMode {
     Create,
     /// Writing whole pages to a segment.
     Segment,
+    /// The same for one that an earlier process has left empty. This fails with `WouldBlock` until that process' writes have ended, which
+    /// the kernel may finish after its death.
+    EmptySegment,
     /// Creating a segment, which must not exist, to write whole pages.
     CreateSegment,
 }
@@ -91,6 +94,23 @@ fn patiently<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
             done => return done,
         }
     }
+}
+
+/// Shows other processes that a file is in use. The lock lasts as long as the open file, which a write in the kernel keeps open.
+fn announce(file: &File, mode: OpenMode) -> io::Result<()> {
+    if mode == OpenMode::EmptySegment {
+        patiently(
+            || match flock(file, FlockOperation::NonBlockingLockExclusive) {
+                Err(Errno::WOULDBLOCK) => Err(Errno::WOULDBLOCK.into()),
+                Ok(()) | Err(_) => Ok(()),
+            },
+        )?;
+    }
+    if !matches!(mode, OpenMode::ReadSegment | OpenMode::ReadGroups) {
+        // This fails if the file is being shortened already, which a reader will notice.
+        let _ = flock(file, FlockOperation::NonBlockingLockShared);
+    }
+    Ok(())
 }
 
 /// Leaves the disk to the log for as long as a step of other work has taken.
@@ -209,7 +229,7 @@ impl Disk for RealDisk {
             OpenMode::Create | OpenMode::CreateSegment => {
                 options.read(true).write(true).create_new(true)
             }
-            OpenMode::Segment => options.read(true).write(true),
+            OpenMode::Segment | OpenMode::EmptySegment => options.read(true).write(true),
         };
         if self.direct && !matches!(mode, OpenMode::Read | OpenMode::Create) {
             options.custom_flags(rustix::fs::OFlags::DIRECT.bits() as i32);
@@ -219,10 +239,7 @@ impl Disk for RealDisk {
             // A sync that failed in an earlier process has left pages that pass for written. Those that are still dirty remain.
             fadvise(&file, 0, None, Advice::DontNeed)?;
         }
-        if mode == OpenMode::Read {
-            // This fails if the file is being shortened already, which the reader will notice.
-            let _ = flock(&file, FlockOperation::NonBlockingLockShared);
-        }
+        announce(&file, mode)?;
         Ok(Arc::new(file))
     }
 

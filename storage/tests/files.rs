@@ -11,6 +11,8 @@ use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, SeccompRule};
 use synod_engine::ids::{ClusterId, Lsn, MachineName, ReplicaId, Slot};
 use synod_engine::message::Record;
 use synod_engine::seams::Wal;
+use synod_storage::disk::{Disk, OpenMode, RealDisk};
+use synod_storage::format::Sequence;
 use synod_storage::metrics;
 use synod_storage::{
     BackendChoice, Config, Durability, FileWal, OpenError, OpenReport, Replayed, init, open, scan,
@@ -370,4 +372,24 @@ fn wait(wal: &FileWal) {
     };
     assert_eq!(poll(&mut fds, Some(&patience)), Ok(1), "no event");
     wal.acknowledge_event();
+}
+
+/// The kernel finishes such a write even if its process was killed, and keeps the file open for it.
+#[test]
+fn an_empty_segment_is_not_used_while_an_earlier_process_may_still_write_to_it() {
+    on_both_backends(|config| {
+        init(&config).unwrap();
+        let disk = RealDisk::new(&config.directory, false, false);
+        let earlier = disk.open(&Sequence::FIRST.segment_name(), OpenMode::Segment);
+        let (mut wal, _, _) = reopen(&config);
+        History::default().append(&mut wal, promised(9));
+        wal.submit();
+        let log = wal.operator_log();
+        while !log.take().concat().contains("an earlier process") {
+            assert_eq!(wal.durable().unwrap(), Lsn::ZERO);
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
+        drop(earlier);
+        settle(&mut wal, Lsn(1));
+    });
 }

@@ -339,9 +339,11 @@ impl Disk for MemoryDisk {
     fn open(&self, name: &str, mode: OpenMode) -> io::Result<MemoryFile> {
         let mut state = self.state();
         match mode {
-            OpenMode::Read | OpenMode::ReadSegment | OpenMode::ReadGroups | OpenMode::Segment => {
-                state.file_of(name).map(MemoryFile)
-            }
+            OpenMode::Read
+            | OpenMode::ReadSegment
+            | OpenMode::ReadGroups
+            | OpenMode::Segment
+            | OpenMode::EmptySegment => state.file_of(name).map(MemoryFile),
             OpenMode::Create | OpenMode::CreateSegment => {
                 if state.names.contains_key(name) {
                     return Err(io::Error::from_raw_os_error(libc::EEXIST));
