@@ -14,7 +14,7 @@ use crate::disk::{Disk, OpenMode, REST_MAX, UNSYNCED_BYTES_MAX};
 use crate::format::{PAGE, SegmentHeader, SegmentIdentity, Sequence};
 use crate::operator_log::OperatorLog;
 use crate::removal::remove_gradually;
-use crate::retries::{Retries, is_full, is_passing};
+use crate::retries::{Retries, is_full, is_passing, is_unreadable};
 
 /// The number of zeros written at once. It is small, so that a group does not have to wait long behind them.
 const ZERO_BYTES: usize = 256 << 10;
@@ -327,7 +327,8 @@ impl<D: Disk> SegmentAllocator<D> {
         while self.ready_files.len() > self.ready_files_max {
             if let Some(surplus) = self.ready_files.front() {
                 let is_waiting = || self.hints.is_waiting();
-                remove_gradually(&self.disk, surplus, self.throttled, is_waiting)?;
+                let removed = remove_gradually(&self.disk, surplus, self.throttled, is_waiting);
+                unless_gone(removed.map(drop))?;
                 self.ready_files.pop_front();
                 deleted += 1;
             }
@@ -352,7 +353,7 @@ impl<D: Disk> SegmentAllocator<D> {
                     identity,
                 }));
             }
-            self.disk.remove(&name)?;
+            unless_gone(self.disk.remove(&name))?;
             self.ready_files.pop_front();
         }
         Ok(None)
@@ -368,7 +369,10 @@ impl<D: Disk> SegmentAllocator<D> {
     fn identity_of(&self, name: &str) -> io::Result<Option<SegmentIdentity>> {
         let file = self.disk.open(name, OpenMode::Read)?;
         let mut page = vec![0; PAGE];
-        self.disk.read_at(&file, 0, &mut page)?;
+        match self.disk.read_at(&file, 0, &mut page) {
+            Err(error) if is_unreadable(&error) => return Ok(None),
+            read => read?,
+        }
         let header = SegmentHeader::decode(&page).ok();
         Ok(header
             .filter(|header| header.segment_bytes == self.segment_bytes)
@@ -442,6 +446,14 @@ impl<D: Disk> SegmentAllocator<D> {
 /// and small ones then slow down every later write (docs/decisions/59-the-first-write.md).
 fn zeros() -> io::Result<AlignedBuffer> {
     AlignedBuffer::in_huge_pages(HUGE_PAGE_BYTES)
+}
+
+/// An operator who needs room may delete the files that wait to be used again.
+fn unless_gone(removed: io::Result<()>) -> io::Result<()> {
+    match removed {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use synod_storage::{Hole, OpenError, initialise, initialise_readmitted, scan_dis
 
 const SEGMENT_BYTES: u64 = 32 << 10;
 
-fn segment(number: u64) -> String {
+pub fn segment(number: u64) -> String {
     format!("wal-{number:016}.seg")
 }
 
@@ -35,7 +35,7 @@ fn rot(disk: &MemoryDisk, number: u64, group: usize) {
 }
 
 /// One lsn, one group, one page each, durable one after the other: each header knows the one before.
-fn in_a_row(records: u64) -> (MemoryDisk, MemoryWal, History) {
+pub fn in_a_row(records: u64) -> (MemoryDisk, MemoryWal, History) {
     let options = options(SEGMENT_BYTES);
     let disk = disk(&options);
     let (mut wal, _, _) = open(&disk, options).unwrap();
@@ -64,7 +64,7 @@ fn at_once(records: u64) -> (MemoryDisk, MemoryWal, History) {
 }
 
 /// The lsns that each hole takes.
-fn lost(disk: &MemoryDisk, history: &[(Lsn, Record)], what: &str) -> Vec<(u64, u64)> {
+pub fn lost(disk: &MemoryDisk, history: &[(Lsn, Record)], what: &str) -> Vec<(u64, u64)> {
     let (records, holes) = scan_holes(disk).unwrap_or_else(|error| panic!("{what}: {error}"));
     check_around_holes(&records, &holes, history, what);
     holes
@@ -73,7 +73,7 @@ fn lost(disk: &MemoryDisk, history: &[(Lsn, Record)], what: &str) -> Vec<(u64, u
         .collect()
 }
 
-fn refusal(disk: &MemoryDisk) -> String {
+pub fn refusal(disk: &MemoryDisk) -> String {
     let error = scan_holes(disk).expect_err("durable data is lost");
     assert!(matches!(
         error,

@@ -253,18 +253,20 @@ fn surplus_files_are_removed_with_the_next_trim() {
 }
 
 #[test]
-fn a_kept_file_that_was_changed_is_not_used_again() {
-    type Damage = fn(&mut Vec<u8>);
-    let damages: [Damage; 3] = [
-        |bytes| bytes.truncate(4096),
-        |bytes| bytes.extend([0; 4096]),
-        |bytes| bytes[50] ^= 1,
+fn a_kept_file_that_was_changed_or_deleted_is_not_used_again() {
+    type Damage = fn(&MemoryDisk, &str);
+    let damages: [Damage; 5] = [
+        |disk, name| disk.tamper(name, |bytes| bytes.truncate(4096)),
+        |disk, name| disk.tamper(name, |bytes| bytes.extend([0; 4096])),
+        |disk, name| disk.tamper(name, |bytes| bytes[50] ^= 1),
+        |disk, name| disk.make_unreadable(name, 0),
+        MemoryDisk::lose,
     ];
     for damage in damages {
         let (disk, mut wal, mut history) = filled(options(SEGMENT_BYTES), 4);
         trim(&mut wal, &mut history);
         for number in 1..=3 {
-            disk.tamper(&Sequence(number).ready_name(), damage);
+            damage(&disk, &Sequence(number).ready_name());
         }
         let first = history.records.len() - 2;
         for slot in 101..=104 {

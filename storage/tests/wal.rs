@@ -9,3 +9,4 @@ mod holes;
 mod nonblocking;
 mod recovery_report;
 mod segments;
+mod unreadable;

@@ -59,6 +59,8 @@ struct Contents {
     now: Arc<Vec<u8>>,
     durable: Arc<Vec<u8>>,
     unsynced: Vec<Unsynced>,
+    /// A read fails if it includes one of these offsets.
+    unreadable: Vec<u64>,
 }
 
 #[derive(Clone)]
@@ -160,6 +162,7 @@ impl MemoryDisk {
                 }
             }
             files.push(Contents {
+                unreadable: file.unreadable.clone(),
                 now: durable.clone(),
                 durable,
                 unsynced: Vec::new(),
@@ -207,6 +210,13 @@ impl MemoryDisk {
         let file = &mut state.files[file];
         change(Arc::make_mut(&mut file.now));
         file.durable = file.now.clone();
+    }
+
+    /// From now on, every read of this byte fails.
+    pub fn make_unreadable(&self, name: &str, offset: u64) {
+        let mut state = self.state();
+        let file = state.names[name];
+        state.files[file].unreadable.push(offset);
     }
 
     /// Deletes a file durably, without the knowledge of the WAL.
@@ -360,6 +370,10 @@ impl Disk for MemoryDisk {
     fn read_at(&self, file: &MemoryFile, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let mut state = self.state();
         state.bytes_read += buffer.len() as u64;
+        let is_read = |at: &u64| (offset..offset + buffer.len() as u64).contains(at);
+        if state.files[file.0].unreadable.iter().any(is_read) {
+            return Err(io::Error::from_raw_os_error(libc::EIO));
+        }
         let from = offset as usize;
         match state.files[file.0].now.get(from..from + buffer.len()) {
             Some(bytes) => {

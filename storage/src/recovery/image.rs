@@ -3,6 +3,8 @@
 //! A replay reads into the same few megabytes again and again, and bypasses the page cache where writes do. Touching new memory took
 //! longer than everything else (docs/decisions/52-replay-without-new-memory.md).
 
+use std::collections::BTreeSet;
+use std::io;
 use std::ops::{Index, IndexMut, Range};
 
 use synod_engine::ids::Lsn;
@@ -11,8 +13,9 @@ use crate::buffer::AlignedBuffer;
 use crate::config::{GROUP_BYTES_MAX, IN_FLIGHT_BYTES_MAX};
 use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
-use crate::format::{SegmentIdentity, Sequence};
+use crate::format::{PAGE, SegmentIdentity, Sequence};
 use crate::group;
+use crate::retries::is_unreadable;
 
 use super::Recovery;
 
@@ -24,6 +27,9 @@ const READ_BYTES: u64 = 1 << 20;
 const SILENCE_BYTES: u64 = 2 * GROUP_BYTES_MAX as u64;
 const _: () = assert!(SILENCE_BYTES > (GROUP_BYTES_MAX + IN_FLIGHT_BYTES_MAX) as u64);
 
+/// A disk may take seconds to give up on a page, and one with more bad pages than this is of no use.
+const UNREADABLE_PAGES_MAX: usize = 256;
+
 /// The contents of a segment from `start` on, indexed by their offsets in the file. Beyond `read`, they are left over from earlier reads.
 pub(super) struct Image<F> {
     bytes: AlignedBuffer,
@@ -32,6 +38,8 @@ pub(super) struct Image<F> {
     read: u64,
     /// The highest lsn that the headers before the current place say was durable.
     pub told: Lsn,
+    /// The pages of any segment that the disk could not read. They appear as zeros.
+    pub unreadable: BTreeSet<(Sequence, u64)>,
 }
 
 impl<F> Image<F> {
@@ -42,6 +50,7 @@ impl<F> Image<F> {
             start: 0,
             read: 0,
             told: Lsn::ZERO,
+            unreadable: BTreeSet::new(),
         }
     }
 
@@ -103,10 +112,36 @@ impl<D: Disk> Recovery<'_, D> {
         if read < end {
             let (sequence, file) = self.image.file.clone().expect("a segment is open");
             let name = sequence.segment_name();
-            self.disk
-                .read_at(&file, read, &mut self.image[read..end])
-                .map_err(OpenError::io("reading", self.disk.path(&name)))?;
+            match self.disk.read_at(&file, read, &mut self.image[read..end]) {
+                Err(error) if is_unreadable(&error) => self.read_pages(sequence, &file, read..end),
+                done => done,
+            }
+            .map_err(OpenError::io("reading", self.disk.path(&name)))?;
             self.image.read = end;
+        }
+        Ok(())
+    }
+
+    /// Reads one page after the other, to find those that fail.
+    fn read_pages(
+        &mut self,
+        sequence: Sequence,
+        file: &D::File,
+        offsets: Range<u64>,
+    ) -> io::Result<()> {
+        for offset in offsets.step_by(PAGE) {
+            let has_room = self.image.unreadable.len() < UNREADABLE_PAGES_MAX;
+            let page = offset..offset + PAGE as u64;
+            match self
+                .disk
+                .read_at(file, offset, &mut self.image[page.clone()])
+            {
+                Err(error) if is_unreadable(&error) && has_room => {
+                    self.image.unreadable.insert((sequence, offset));
+                    self.image[page].fill(0);
+                }
+                done => done?,
+            }
         }
         Ok(())
     }

@@ -23,6 +23,7 @@ impl<D: Disk> Recovery<'_, D> {
         written: bool,
     ) -> Result<(), OpenError> {
         let summary = &summaries[at.segment];
+        self.check_readable(&summaries[at.segment..], at.offset)?;
         if self.found.last == Lsn::ZERO && summaries[0].sequence != Sequence::FIRST {
             let missing = Sequence(summaries[0].sequence.0 - 1);
             return Err(self.missing(missing, "no intact group is left in the segments after it"));
@@ -54,6 +55,21 @@ impl<D: Disk> Recovery<'_, D> {
         let from = at.segment + usize::from(used);
         let unused = summaries[from..].iter().map(|later| later.sequence);
         self.found.empty.extend(unused);
+        Ok(())
+    }
+
+    /// A page that can't be read looks unwritten. From `offset` of the first of these segments on, nothing shows whether it was.
+    fn check_readable(&self, summaries: &[SegmentSummary], offset: u64) -> Result<(), OpenError> {
+        let end = (summaries[0].sequence, offset);
+        for summary in summaries {
+            let is_here = |place: &&(Sequence, u64)| {
+                place.0 == summary.sequence && (**place >= end || place.1 < GROUPS_AT)
+            };
+            if let Some((_, offset)) = self.image.unreadable.iter().find(is_here) {
+                let why = "it cannot be read from the disk".to_string();
+                return Err(self.refused(summary, *offset, why));
+            }
+        }
         Ok(())
     }
 
