@@ -9,6 +9,8 @@ pub struct SegmentEnd {
     pub slot_max: Slot,
     /// Its size, without what is unused at its end.
     pub bytes: u64,
+    /// The rest of its file, which is never used: each start continues in a new one.
+    pub unused_bytes: u64,
 }
 
 /// What the disk knows apart from the remaining records.

@@ -238,3 +238,20 @@ fn a_snapshot_that_commands_have_outrun_is_reported_with_the_remedy() {
         log_of(&files, 1).contains("raise limits.snapshot_kept_bytes_max")
     });
 }
+
+#[test]
+fn the_files_of_many_short_lives_do_not_pile_up() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    files.configure(&TABLES.replace("[limits]\n", "[limits]\nlog_kept_bytes = 524288\n"));
+    for life in 0..20 {
+        let replica = files.start(1, life == 0);
+        assert_eq!(files.client(&["put", "key", "value"]).code, Some(0));
+        assert_eq!(replica.stop(), Some(0));
+    }
+    let names = files.data(1).read_dir().expect("a folder").flatten();
+    let segments = names.filter(|file| file.file_name().to_string_lossy().starts_with("wal-"));
+    // Four for what is kept, two for each snapshot, and two that are ready.
+    let count = segments.count();
+    assert!(count <= 12, "{count}");
+}

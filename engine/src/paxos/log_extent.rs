@@ -8,10 +8,20 @@ use crate::ids::Slot;
 /// Positions in the log, in bytes from the beginning of its oldest segment at the start.
 #[derive(Clone, Debug, Default)]
 pub struct LogExtent {
-    /// All records of the slots up to this one lie before this position. Oldest first.
-    marks: VecDeque<(Slot, u64)>,
-    /// What the log had at the start.
+    /// Oldest first.
+    marks: VecDeque<Mark>,
+    /// What the log had at the start, and what was unused in its files.
     found_bytes: u64,
+    unused_bytes: u64,
+}
+
+/// All records of the slots up to `slot` lie before the position `at`.
+#[derive(Clone, Copy, Debug)]
+struct Mark {
+    slot: Slot,
+    at: u64,
+    /// The same position with what is unused in the files before it.
+    on_disk_at: u64,
 }
 
 impl LogExtent {
@@ -20,41 +30,49 @@ impl LogExtent {
         let mut extent = LogExtent::default();
         for segment in found {
             extent.found_bytes += segment.bytes;
-            let end = (segment.slot_max, extent.found_bytes);
-            extent.marks.push_back(end);
+            extent.unused_bytes += segment.unused_bytes;
+            extent.marks.push_back(extent.mark(segment.slot_max, 0));
         }
         extent
     }
 
+    fn mark(&self, slot: Slot, appended_bytes: u64) -> Mark {
+        let at = self.found_bytes + appended_bytes;
+        Mark {
+            slot,
+            at,
+            on_disk_at: at + self.unused_bytes,
+        }
+    }
+
     /// All records of the slots up to `slot` were among the first `appended_bytes` since the start.
     pub fn note(&mut self, slot: Slot, appended_bytes: u64) {
-        let at = self.found_bytes + appended_bytes;
-        if self.marks.back().is_none_or(|(last, _)| *last < slot) {
-            self.marks.push_back((slot, at));
+        if self.marks.back().is_none_or(|last| last.slot < slot) {
+            self.marks.push_back(self.mark(slot, appended_bytes));
         }
     }
 
     /// About how much of the log begins with the slot `from`, if it ends with `last`. The slots between two marks are taken to be of
     /// equal length.
     pub fn bytes_from(&self, from: Slot, last: Slot, appended_bytes: u64) -> u64 {
-        let end = (last, self.found_bytes + appended_bytes);
+        let end = self.mark(last, appended_bytes);
         let mut before = (Slot::ZERO, 0);
-        for &(slot, at) in self.marks.iter().chain([&end]) {
+        for &Mark { slot, at, .. } in self.marks.iter().chain([&end]) {
             if slot >= from && slot > before.0 {
                 let slot_bytes = at.saturating_sub(before.1) / (slot.0 - before.0.0);
-                return end.1 - at + slot_bytes * (slot.0 - from.0.max(1) + 1);
+                return end.at - at + slot_bytes * (slot.0 - from.0.max(1) + 1);
             }
             before = (slot.max(before.0), at);
         }
         0
     }
 
-    /// The last known slot that is followed by at least `bytes` of log, or zero. Later calls may only ask for the same or a
+    /// The last known slot that is followed by at least `bytes` of files, or zero. Later calls may only ask for the same or a
     /// later one. What is known of earlier slots is forgotten, except from `pinned` on.
     pub fn last_before(&mut self, bytes: u64, appended_bytes: u64, pinned: Option<Slot>) -> Slot {
-        let end = self.found_bytes + appended_bytes;
-        let is_before = |mark: &(Slot, u64)| end - mark.1 >= bytes;
-        let is_unpinned = |mark: &(Slot, u64)| pinned.is_none_or(|pinned| mark.0 <= pinned);
+        let end = self.mark(Slot::ZERO, appended_bytes).on_disk_at;
+        let is_before = |mark: &Mark| end - mark.on_disk_at >= bytes;
+        let is_unpinned = |mark: &Mark| pinned.is_none_or(|pinned| mark.slot <= pinned);
         while self
             .marks
             .get(1)
@@ -63,7 +81,7 @@ impl LogExtent {
             self.marks.pop_front();
         }
         let last = self.marks.iter().take_while(|mark| is_before(mark)).last();
-        last.map_or(Slot::ZERO, |(slot, _)| *slot)
+        last.map_or(Slot::ZERO, |mark| mark.slot)
     }
 }
 
@@ -86,9 +104,11 @@ mod tests {
     fn a_slot_is_known_by_what_follows_it_across_restarts() {
         let found = [(4, 100), (9, 50)].map(|(slot, bytes)| SegmentEnd {
             slot_max: Slot(slot),
-            bytes,
+            bytes: bytes - 40,
+            unused_bytes: 40,
         });
         let mut extent = LogExtent::new(&found);
+        assert_eq!(extent.bytes_from(Slot(5), Slot(9), 0), 10);
         assert_eq!(extent.last_before(51, 0, None), Slot::ZERO);
         assert_eq!(extent.last_before(50, 0, None), Slot(4));
         extent.note(Slot(12), 30);

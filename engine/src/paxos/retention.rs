@@ -85,11 +85,11 @@ pub struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// Replay sees no padding. The sizes of segments include it, but the first one after the snapshot may begin before it.
+    /// Replay sees no padding, and nothing that is unused. The sizes of segments include both, but the first one after the snapshot may begin before it.
     fn bytes_after_snapshot(&self) -> u64 {
         let covered = self.complete.last().map_or(Slot::ZERO, |it| it.slot);
         let later = self.segments.iter().filter(|it| it.slot_max > covered);
-        let padded: u64 = later.skip(1).map(|segment| segment.bytes).sum();
+        let padded: u64 = later.skip(1).map(|it| it.bytes + it.unused_bytes).sum();
         padded.max(self.replayed_bytes)
     }
 }

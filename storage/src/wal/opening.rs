@@ -54,10 +54,11 @@ impl OpenSummary {
     }
 }
 
-fn segment_end(segment: &Segment) -> SegmentEnd {
+fn segment_end(segment: &Segment, segment_bytes: u64) -> SegmentEnd {
     SegmentEnd {
         slot_max: segment.slot_max,
         bytes: segment.end,
+        unused_bytes: segment_bytes.saturating_sub(segment.end),
     }
 }
 
@@ -90,7 +91,11 @@ impl<B: Backend> WalCore<B> {
             holes: recovered.holes.clone(),
             cut: recovered.cut.clone(),
             segments_skipped: recovered.segments_skipped,
-            segments: recovered.segments.iter().map(segment_end).collect(),
+            segments: recovered
+                .segments
+                .iter()
+                .map(|segment| segment_end(segment, identity.segment_bytes))
+                .collect(),
         };
         let wal = WalCore::new(backend, options, identity, recovered)
             .map_err(OpenError::io("starting the threads of", disk.path("")))?;

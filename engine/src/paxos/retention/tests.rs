@@ -102,6 +102,7 @@ fn short_lives_do_not_let_the_log_grow() {
         segments.push(SegmentEnd {
             slot_max: Slot(life),
             bytes: 500,
+            unused_bytes: 0,
         });
         segments.retain(|segment| segment.slot_max >= floor);
         assert!(segments.len() <= 6, "{segments:?} after life {life}");
@@ -113,7 +114,8 @@ fn short_lives_do_not_let_the_log_grow() {
 fn the_padding_of_earlier_lives_brings_a_snapshot_nearer() {
     let segments = [2, 4, 6, 8].map(|slot| SegmentEnd {
         slot_max: Slot(slot),
-        bytes: 100,
+        bytes: 30,
+        unused_bytes: 70,
     });
     let found = Found {
         complete: &[info(3, 10)],
