@@ -287,7 +287,7 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
 
     /// Ends the loop and returns disk, network and snapshots, so that they can be closed.
     pub fn into_parts(self) -> (W, N, S) {
-        (self.wal, self.network, self.snapshots.store)
+        (self.wal, self.network, self.snapshots.end(self.state))
     }
 
     fn take(&mut self, now: Time, arrival: Arrival) {

@@ -71,6 +71,13 @@ impl<S, M: StateMachine> Snapshots<S, M> {
         self.wake_at
     }
 
+    /// Returns the store. Peers and clients wait for the farewell, so no state is freed here.
+    pub(super) fn end(mut self, state: State<M>) -> S {
+        self.end_task();
+        (self.dispose)(state);
+        self.store
+    }
+
     fn end_task(&mut self) {
         match std::mem::replace(&mut self.task, StoreTask::Idle) {
             StoreTask::Receive(_, reader) => (self.dispose)(reader.abandon()),
@@ -89,7 +96,7 @@ impl<S, M: StateMachine> Snapshots<S, M> {
 }
 
 impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
-    /// From now on, `dispose` gets each state that a snapshot has replaced, and what an abandoned download has built. Otherwise
+    /// From now on, `dispose` gets each state that a snapshot has replaced, what an abandoned download has built, and the last state. Otherwise
     /// they are dropped within the turn, which takes long if they are large.
     pub fn dispose_of_states_with(&mut self, dispose: fn(State<M>)) {
         self.snapshots.dispose = dispose;

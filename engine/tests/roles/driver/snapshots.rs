@@ -67,4 +67,7 @@ fn what_a_failed_download_has_built_is_not_dropped_within_the_turn() {
         turned.expect("the log does not fail");
     }
     assert_eq!(DISPOSED.load(Ordering::Relaxed), 1);
+    // Nor does the state of a replica that ends delay its farewell.
+    drop(driver.into_parts());
+    assert_eq!(DISPOSED.load(Ordering::Relaxed), 2);
 }
