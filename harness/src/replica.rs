@@ -57,17 +57,18 @@ fn serve<M: StateMachine + Send + 'static>(
     machine: M,
     arguments: &ReplicaArguments,
 ) -> anyhow::Result<()> {
-    if arguments.init {
-        config.init().map_err(failed)?;
-    }
-    if arguments.readmit {
-        config.readmit().map_err(failed)?;
-    }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .context("no runtime")?;
     runtime.block_on(async {
+        synod_process::interrupt::outlive_file_size_limit()?;
+        if arguments.init {
+            config.init().map_err(failed)?;
+        }
+        if arguments.readmit {
+            config.readmit().map_err(failed)?;
+        }
         // A signal that comes while the disk is read must end the replica gracefully as well.
         let stop = stop_requested(arguments.exit_with_parent)?;
         let _resident = ResidentProgram::lock();

@@ -19,6 +19,7 @@ mod dependencies;
 mod disks;
 mod door;
 mod fallbacks;
+mod first_start;
 mod frozen_disk;
 mod full_disks;
 mod gateway;

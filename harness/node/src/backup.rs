@@ -15,6 +15,7 @@ use anyhow::{Context, ensure};
 use synod_engine::ids::Slot;
 use synod_engine::snapshot::Refounding;
 use synod_process::failure::usage;
+use synod_process::interrupt;
 use synod_storage::snapshot::Body;
 use synod_storage::{OpenError, identity_of, scan_snapshots};
 
@@ -91,11 +92,14 @@ pub fn save(directory: &Path, file: &Path) -> anyhow::Result<Label> {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         Some(_) | None => Path::new("."),
     };
+    // A signal would otherwise leave a part of the state behind.
+    interrupt::listen()?;
     // Only its owner can read it. It holds what the clients have stored, and the tokens of their sessions.
     let mut partial = tempfile::NamedTempFile::new_in(folder).map_err(cannot)?;
     partial.write_all(label.line().as_bytes()).map_err(cannot)?;
     let mut body = Body::new(newest);
     for part in body.by_ref() {
+        interrupt::check()?;
         partial.write_all(&part).map_err(cannot)?;
     }
     body.finish()?;
@@ -124,6 +128,7 @@ pub fn restore(file: &Path, config: &Path) -> anyhow::Result<Label> {
     let config = ReplicaConfig::read_file(config, &label.machine)?;
     check(&label, &config)?;
     let slot = Slot(label.slot);
+    interrupt::listen()?;
     let made = synod_storage::restore(&config.storage, slot, |put| {
         copy(&mut open, slot, put).map_err(|error| format!("{name}: {error:#}"))
     });
@@ -165,6 +170,7 @@ fn copy(
     let mut copying = Refounding::new(1);
     let mut part = vec![0; PART_BYTES];
     loop {
+        interrupt::check()?;
         let length = from.read(&mut part).context("it cannot be read")?;
         if length == 0 {
             let (found, checksum) = copying.finish()?;

@@ -1,5 +1,7 @@
 //! Creating the data directory of a replica, and why one is not used, with what to do about it.
 
+use std::net::TcpListener;
+
 use synod_engine::config::BATCH_BYTES_CEILING;
 use synod_engine::ids::{Incarnation, ReplicaId, ReplicaSet};
 use synod_process::failure::usage;
@@ -79,6 +81,9 @@ impl ReplicaConfig {
 /// What is known at once comes before what takes long, and before a directory is made that would have to go again.
 pub fn check(config: &ReplicaConfig) -> anyhow::Result<()> {
     check_open_files(config)?;
+    if let Some(listen) = config.file.metrics.listen {
+        TcpListener::bind(listen).map_err(|error| exposition::refused(listen, &error))?;
+    }
     listener::check(config)
 }
 

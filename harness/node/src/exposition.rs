@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use synod_engine::metrics::{Histogram, Kind, Metric, Unit};
 use tokio::sync::{mpsc, oneshot};
 
-pub use server::{FILES_MAX, start};
+pub use server::{FILES_MAX, refused, start};
 
 /// The stages on the path of a command are one metric with a label.
 const STAGES: &str = "synod_stage_seconds";

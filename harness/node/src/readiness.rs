@@ -2,6 +2,7 @@
 //! replica may be running.
 
 use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
 use rustix::fs::{Access, access};
@@ -16,6 +17,7 @@ use crate::certificate_watch::WARN_S;
 use crate::certificates::left;
 use crate::choices::DurabilityChoice;
 use crate::directory::{check_open_files, check_values, not_opened};
+use crate::exposition;
 use crate::listener;
 use crate::replica_config::ReplicaConfig;
 use crate::replica_file::ReplicaFile;
@@ -72,15 +74,30 @@ impl Readiness {
                 Err(TransportError::Bind { address, source })
                     if source.kind() == ErrorKind::AddrInUse =>
                 {
-                    let who = "by this replica, if it is running";
-                    self.cautions
-                        .push(format!("listen = \"{address}\" is in use: {who}"));
+                    self.note_use("listen", address);
                 }
                 Err(error) => self.errors.push(error.to_string()),
             }
         }
+        if let Some(listen) = config.file.metrics.listen {
+            match TcpListener::bind(listen) {
+                Ok(_) => {}
+                Err(error) if error.kind() == ErrorKind::AddrInUse => {
+                    self.note_use("[metrics] listen", listen)
+                }
+                Err(error) => self
+                    .errors
+                    .push(describe(&exposition::refused(listen, &error))),
+            }
+        }
         self.look_at_data(config);
         self.cautions.extend(buffer_caution());
+    }
+
+    fn note_use(&mut self, key: &str, address: SocketAddr) {
+        let who = "by this replica, if it is running";
+        self.cautions
+            .push(format!("{key} = \"{address}\" is in use: {who}"));
     }
 
     fn look_at_data(&mut self, config: &ReplicaConfig) {

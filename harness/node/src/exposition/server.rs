@@ -34,11 +34,7 @@ struct Server {
 /// Listens at `listen`, which fails at once if that is not possible. `labels` say which replica this is, as
 /// `replica="1"`.
 pub fn start(listen: SocketAddr, labels: String) -> anyhow::Result<Scrapes> {
-    let listener = std::net::TcpListener::bind(listen).map_err(|error| {
-        usage(format!(
-            "[metrics] listen = \"{listen}\": {error}; choose an address of this machine that no other process uses"
-        ))
-    })?;
+    let listener = std::net::TcpListener::bind(listen).map_err(|error| refused(listen, &error))?;
     listener.set_nonblocking(true)?;
     let (ask, asked) = mpsc::channel(CONNECTIONS_MAX);
     let refused = Arc::new(AtomicU64::new(0));
@@ -63,6 +59,12 @@ pub fn start(listen: SocketAddr, labels: String) -> anyhow::Result<Scrapes> {
         answered: 0,
         took: Duration::ZERO,
     })
+}
+
+pub fn refused(listen: SocketAddr, error: &std::io::Error) -> anyhow::Error {
+    usage(format!(
+        "[metrics] listen = \"{listen}\": {error}; choose an address of this machine that no other process uses"
+    ))
 }
 
 /// Until the event loop is gone.

@@ -1,0 +1,49 @@
+//! What goes wrong while a data directory or a backup is made is told, and leaves nothing in the way of the next attempt.
+
+use std::ffi::OsStr;
+use std::process::Command;
+
+use crate::common::{Files, directory, run};
+
+#[test]
+fn an_address_for_metrics_is_tried_before_the_directory_is_made() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    // This one is reserved for documents.
+    files.configure("[metrics]\nlisten = \"192.0.2.1:9100\"\n");
+    let config = files.config(1);
+    for flag in ["--check-config", "--init"] {
+        let refused = run(&["replica", flag, "--config", config.to_str().expect("utf-8")]);
+        assert_eq!(refused.code, Some(2), "{flag}: {}", refused.stdout);
+        assert!(refused.complaint().contains("[metrics] listen"), "{flag}");
+        assert!(!files.data(1).exists());
+    }
+}
+
+#[test]
+fn a_limit_on_file_sizes_is_told_and_leaves_no_part_of_a_backup() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let refuse = |arguments: &[&str], path: &OsStr| {
+        let ended = Command::new("sh")
+            .args(["-c", "ulimit -f 8 && exec \"$0\" \"$@\""])
+            .arg(env!("CARGO_BIN_EXE_synod"))
+            .args(arguments)
+            .arg(path)
+            .output()
+            .expect("a shell");
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert_eq!(ended.status.code(), Some(2), "{arguments:?}: {said}");
+        assert!(said.contains("File too large"), "{said}");
+    };
+    refuse(&["replica", "--init", "--config"], files.config(1).as_ref());
+
+    let _replica = files.start(1, true);
+    let put = files.client(&["put", "key", &"v".repeat(50_000)]);
+    assert_eq!(put.code, Some(0), "{}", put.stderr);
+    assert_eq!(files.admin(&["snapshot", "1"]).code, Some(0));
+    let (data, backups) = (files.data(1), crate::common::directory());
+    let save = ["snapshot", "save", data.to_str().expect("utf-8")];
+    refuse(&save, backups.path().join("backup").as_ref());
+    assert_eq!(backups.path().read_dir().expect("a folder").count(), 0);
+}
