@@ -293,8 +293,13 @@ impl Replica {
             HeartbeatRole::Candidate if ballot >= self.acceptor.promised() => {
                 self.election.defer_campaign(now, &self.config);
             }
-            // Clients are sent there, because it answers queries already.
+            // Clients are sent there, because it answers queries already. It sends no values while it waits, for longer than an election
+            // timeout if leases are long, and whoever replaced it would have to wait again.
             HeartbeatRole::Elected if ballot >= self.acceptor.promised() => {
+                if ballot >= self.leadership.ballot {
+                    self.step_down_below(now, ballot);
+                    self.election.on_leader(now, ballot, &self.config);
+                }
                 self.election.defer_campaign(now, &self.config);
                 self.record_leader(ballot, Some(from));
             }

@@ -157,9 +157,25 @@ fn the_others_tell_their_clients_of_a_leader_that_waits() {
         .last()
         .map(|told| (told.ballot, told.leader));
     assert_eq!(told, Some((waiting, Some(ReplicaId(2)))));
-    one.receive(3, prepare(ballot(4, 3)));
+    one.receive(3, leading(ballot(4, 3), 0));
+    one.receive(3, accept(ballot(4, 3), 1, 0, Default::default()));
     let late = one.receive(2, heartbeat(waiting, HeartbeatRole::Elected, 0));
-    assert_eq!((late.len(), one.leaderships.len()), (0, 1));
+    assert_eq!((late.len(), one.leaderships.len()), (0, 2));
+}
+
+/// Across one broken link, two replicas would otherwise depose each other, and each would wait for the other's lease.
+#[test]
+fn a_leader_that_waits_for_a_long_lease_keeps_its_followers() {
+    let (mut one, waiting) = (One::new(config(3)), ballot(3, 2));
+    one.receive(2, accept(waiting, 1, 0, Default::default()));
+    for ms in (0..1_000).step_by(30) {
+        one.at(ms);
+        one.receive(2, heartbeat(waiting, HeartbeatRole::Elected, 0));
+    }
+    assert_eq!(one.role(), HeartbeatRole::Follower);
+    assert_eq!(granted(&one.receive(3, prepare(ballot(4, 3)))), None);
+    one.at(1_400);
+    assert!(granted(&one.receive(3, prepare(ballot(4, 3)))).is_some());
 }
 
 #[test]
