@@ -123,6 +123,8 @@ impl Members {
                 member.was_added = true;
                 self.voters.insert(replica);
             }
+            // No leader proposes that. But the proposal of a deposed one may be recovered after other changes.
+            VoterChange::Remove(_) if self.voters == ReplicaSet::one(replica) => return,
             VoterChange::Remove(_) => {
                 member.since = slot;
                 self.voters.remove(replica);
