@@ -17,6 +17,8 @@ pub struct NonVoters {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NonVoter {
     at: Time,
+    /// It has been sent the slot that added it.
+    was_told: bool,
     /// The incarnation of its disk, or the founding one if the disk has voted before. `None` as long as the replica has just started
     /// and finds out what its empty disk means.
     pub incarnation: Option<Incarnation>,
@@ -40,6 +42,7 @@ impl NonVoters {
         self.ever_heard.insert(from);
         self.heard[usize::from(from.0)] = Some(NonVoter {
             at: now,
+            was_told: false,
             incarnation,
             held: heartbeat.commit_index,
             heard_from: heartbeat.heard_from,
@@ -49,6 +52,12 @@ impl NonVoters {
     /// Its process has ended, they say. The next one may have another disk, so what this one said of its own must not count.
     pub fn forget(&mut self, replica: ReplicaId) {
         self.heard[usize::from(replica.0)] = None;
+    }
+
+    /// Notes that a new voter is told of its vote. Returns false if it was before, or was never heard without one.
+    pub fn note_told(&mut self, voter: ReplicaId) -> bool {
+        let heard = self.heard[usize::from(voter.0)].as_mut();
+        heard.is_some_and(|heard| !std::mem::replace(&mut heard.was_told, true))
     }
 
     /// What a replica that is still heard said last.

@@ -240,6 +240,7 @@ impl Replica {
         match heartbeat.role {
             // It has no vote and no connection that a leader could rely on.
             HeartbeatRole::Readmitting { incarnation } => {
+                self.tell_of_addition(now, from, commit_index, out);
                 return self.readmit(now, from, incarnation, commit_index, out);
             }
             HeartbeatRole::Newcomer => return self.answer_newcomer(from, out),

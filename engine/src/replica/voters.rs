@@ -249,6 +249,24 @@ impl Replica {
         }
     }
 
+    /// Likewise a replica that was added, without which nothing may be chosen any more.
+    pub(super) fn tell_of_addition(
+        &mut self,
+        now: Time,
+        peer: ReplicaId,
+        held: Slot,
+        out: &mut Output,
+    ) {
+        if self.config.voters.contains(peer)
+            && self.leads()
+            && held < self.slots.members().since(peer)
+            && self.nonvoters.note_told(peer)
+        {
+            let (from, through) = (held.next(), self.slots.commit_index());
+            self.on_fetch(now, peer, Fetch { from, through }, out);
+        }
+    }
+
     /// A replica that was added votes as soon as it holds the slot that added it. It records that as the promise of a
     /// ballot that nobody proposes with.
     pub(super) fn begin_voting(&mut self, now: Time, out: &mut Output) {

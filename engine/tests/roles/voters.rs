@@ -431,3 +431,29 @@ fn a_leader_gives_the_replica_that_it_has_added_time_to_learn_of_its_vote() {
         assert_eq!(ended, Some(expected));
     }
 }
+
+#[test]
+fn who_was_added_gets_the_slot_that_says_so_once_and_without_asking() {
+    let (mut one, ballot) = with_a_fourth();
+    change(&mut one, VoterRequest::Add(FOUR));
+    assert_eq!(one.receive(4, joining(1)), []);
+    one.receive(2, accepted(ballot, 2));
+    let (from, values) = (Slot(2), vec![add(4).encode()]);
+    let told = to(&[4], Message::Chosen(Chosen { from, values }));
+    assert_eq!(one.receive(4, joining(1)), [told]);
+    assert_eq!(one.receive(4, joining(1)), []);
+}
+
+/// A leader that was deposed may have left that in a slot which nobody has used since.
+#[test]
+fn a_recovered_change_never_removes_the_last_voter() {
+    let mut one = One::new(config(2));
+    let ballot = one.stand();
+    let removals = [TWO, ME].map(|replica| VoterChange::Remove(replica).encode());
+    one.receive(2, promise_of(ballot, &removals));
+    one.receive(2, accepted(ballot, 1));
+    one.tick();
+    assert!(one.replica.commit_index() >= Slot(2));
+    assert_eq!(one.replica.config().voters, set(&[1]));
+    assert!(!one.replica.is_removed());
+}
