@@ -64,8 +64,8 @@ impl AdapterLoad<'_> {
         if let Some(mix) = &self.mix {
             flag("--reads", mix.reads.to_string());
         }
+        flag("--clients", self.load.clients().to_string());
         if let Some(part) = self.part {
-            flag("--clients", self.load.clients().to_string());
             flag("--part", format!("{}:{}", part.first_client, part.clients));
         }
         flag("--out", self.out.to_owned());
@@ -141,6 +141,23 @@ pub fn find_here(adapter: &Path, system: System) -> anyhow::Result<Recipe> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_gets_as_many_clients_as_its_result_will_name() {
+        let load = AdapterLoad {
+            addresses: "",
+            load: Load::closed(1024, 64),
+            mix: None,
+            payload_bytes: 128,
+            warmup_s: 1,
+            seconds: 1,
+            deadline_ms: 1,
+            seed: 1,
+            part: None,
+            out: "",
+        };
+        assert!(load.words(System::Etcd).join(" ").contains("--clients 64"));
+    }
 
     #[test]
     fn a_recipe_of_another_version_is_refused_with_the_remedy() {
