@@ -160,14 +160,7 @@ fn build(packages: &[String], progress: &Progress) -> anyhow::Result<Executables
         "building {} if out of date (the first time takes minutes)",
         packages.join(", ")
     ));
-    let mut command = Command::new("cargo");
-    command
-        .args(["build", "--release", "--locked"])
-        .args([
-            "--message-format=json-render-diagnostics",
-            "--manifest-path",
-        ])
-        .arg(&manifest);
+    let mut command = cargo_in(&sources);
     for package in packages {
         command.args(["--package", package]);
     }
@@ -192,6 +185,16 @@ fn build(packages: &[String], progress: &Progress) -> anyhow::Result<Executables
         sources.display()
     );
     Ok(executables(&output.stdout))
+}
+
+/// Cargo looks for the repository's compiler flags from its working directory, and not from that of a manifest.
+fn cargo_in(sources: &Path) -> Command {
+    let mut command = Command::new("cargo");
+    command
+        .current_dir(sources)
+        .args(["build", "--release", "--locked"])
+        .arg("--message-format=json-render-diagnostics");
+    command
 }
 
 /// Debian has the program and the definitions that it imports in separate packages, so it is not enough to find it.
