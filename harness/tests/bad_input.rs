@@ -79,6 +79,10 @@ const MISTYPED: &[(&[&str], &[&str])] = &[
         &["--linger", "only Synod's"],
     ),
     (
+        &["run", "--no-gso", "--system", "raft-rs"],
+        &["--no-gso", "only Synod over QUIC"],
+    ),
+    (
         &["run", "--cipher", "aes-gcm", "--system", "etcd"],
         &["--cipher", "etcd has a network"],
     ),

@@ -11,7 +11,7 @@ use synod_process::numbers::{count, percent, seconds};
 use synod_process::progress::counted;
 use synod_records::load_file::Load;
 use synod_records::surge::Surge;
-use synod_records::system::{System, Transport};
+use synod_records::system::{Family, System, Transport};
 use synod_storage::config::SEGMENT_BYTES_MAX;
 
 use crate::experiment::{
@@ -204,6 +204,12 @@ impl RunArguments {
             return Err(usage(format!(
                 "{why}; leave out this flag, or --no-gso and --no-gro"
             )));
+        }
+        let transport = self.transport.unwrap_or(Transport::Quic);
+        if (self.no_gso || self.no_gro) && self.system.family(transport) == Family::Baseline {
+            return Err(usage(
+                "--no-gso and --no-gro: only Synod over QUIC can do without offloads; leave out these flags, or --system and --transport",
+            ));
         }
         if let Some(flag) = self
             .flag_for_our_replicas()
