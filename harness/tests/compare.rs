@@ -126,6 +126,10 @@ fn a_sweep_goes_on_where_it_was_interrupted() {
     std::fs::remove_file(result(cut)).expect("it was there");
     let failure = write(&runs.join(cut).join("failure.txt"), "a replica panicked");
     assert!(sweep().stderr.contains("a replica panicked") && !result(cut).exists());
+    for file in ["comparison.json", "report.html"] {
+        let text = std::fs::read_to_string(runs.with_file_name(file)).expect("written");
+        assert!(text.contains("a replica panicked"), "{file}");
+    }
     std::fs::remove_file(failure).expect("it was kept");
 
     std::fs::write(result(cut), "{\"schema_version\": 1, \"sys").expect("written");

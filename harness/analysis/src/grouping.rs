@@ -54,6 +54,7 @@ pub fn group(directory: &Path, runs: Vec<RunFolder>) -> (Comparison, Vec<LoadedC
         baseline_system: Word::of(System::Synod),
         cells: Vec::new(),
         skipped: Vec::new(),
+        unfinished: Vec::new(),
     };
     (comparison, cells)
 }

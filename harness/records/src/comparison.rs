@@ -1,5 +1,7 @@
 //! `comparison.json`: what a comparison or a sweep found. Written next to the folders of its runs.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use synod_node::choices::Acknowledgement;
 use synod_process::environment::Environment;
@@ -38,6 +40,9 @@ pub struct Comparison {
     /// Systems that were asked for and did not take part.
     #[serde(default)]
     pub skipped: Vec<Skipped>,
+    /// Runs that ended without a result, as when a replica crashed. No cell has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished: Vec<Unfinished>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,6 +174,26 @@ pub struct Skipped {
     pub system: Word<System>,
     /// Why it did not take part.
     pub why: String,
+}
+
+/// A run that has no result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Unfinished {
+    /// Its name, which has its system and conditions.
+    pub run: String,
+    /// What ended it.
+    pub why: String,
+}
+
+impl fmt::Display for Unfinished {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "{} has no result, and no figure includes it: {}",
+            self.run, self.why
+        )
+    }
 }
 
 impl Cell {

@@ -16,7 +16,7 @@ use synod_process::numbers::time;
 use synod_process::output::say;
 use synod_process::progress::{Progress, thousands};
 use synod_records::calibration::{calibrated_machine, this_machine};
-use synod_records::comparison::{Comparison, Kind, Skipped};
+use synod_records::comparison::{Comparison, Kind, Skipped, Unfinished};
 use synod_records::run_folder::RunFolder;
 use synod_records::system::{System, Transport};
 use synod_records::word::Word;
@@ -108,7 +108,7 @@ impl MatrixRunner<'_> {
             .collect();
         self.expect_same_conditions(&turns)?;
         let mut runs = Vec::new();
-        let mut problems = Vec::new();
+        let (mut problems, mut unfinished) = (Vec::new(), Vec::new());
         let mut pace = Pace::new(turns.len());
         for (index, turn) in turns.iter().enumerate() {
             // Heard between two runs.
@@ -118,6 +118,10 @@ impl MatrixRunner<'_> {
             if let Some((run, found)) = self.earlier(&name)? {
                 pace.kept();
                 problems.extend(found.iter().map(what));
+                if run.is_none() {
+                    let why = found.concat();
+                    unfinished.push(Unfinished { run: name, why });
+                }
                 runs.extend(run);
                 continue;
             }
@@ -142,9 +146,11 @@ impl MatrixRunner<'_> {
                         "{head}  {}: FAILED: {error:#}",
                         turn.point.label()
                     ));
-                    problems.push(format!("{name}: {error:#}"));
+                    let why = format!("{error:#}");
+                    problems.push(what(&why));
                     // A run that did not begin has no folder, and may be tried again.
-                    let _ = std::fs::write(self.failure_of(&name), format!("{error:#}\n"));
+                    let _ = std::fs::write(self.failure_of(&name), format!("{why}\n"));
+                    unfinished.push(Unfinished { run: name, why });
                 }
             }
             pace.done();
@@ -154,7 +160,7 @@ impl MatrixRunner<'_> {
             "no run succeeded: {}",
             problems.join("; ")
         );
-        let comparison = self.write(runs)?;
+        let comparison = self.write(runs, unfinished)?;
         Ok(Finished {
             comparison,
             problems,
@@ -279,12 +285,17 @@ impl MatrixRunner<'_> {
     }
 
     /// Puts the runs together as `comparison.json`, with the report beside it.
-    fn write(&self, runs: Vec<RunFolder>) -> anyhow::Result<Comparison> {
+    fn write(
+        &self,
+        runs: Vec<RunFolder>,
+        unfinished: Vec<Unfinished>,
+    ) -> anyhow::Result<Comparison> {
         let collection = Collection::of_runs(&self.directory, Source::Comparison, runs, Vec::new());
         let mut comparison = collection.comparison;
         comparison.kind = self.kind;
         comparison.command_line = self.command_line.clone();
         comparison.skipped.clone_from(&self.systems.skipped);
+        comparison.unfinished = unfinished;
         comparison.cells = collection
             .cells
             .into_iter()

@@ -39,6 +39,9 @@ pub fn table(comparison: &Comparison) -> String {
         writeln!(text, "\nskipped: {}: {}", skipped.system, skipped.why)
             .expect("a string takes every line");
     }
+    for unfinished in &comparison.unfinished {
+        writeln!(text, "\nFAILED: {unfinished}").expect("a string takes every line");
+    }
     text.push_str(&footnote(comparison));
     text
 }

@@ -60,6 +60,7 @@ pub fn warnings(view: &View<'_>) -> Markup {
         let system = names::of_system(skipped.system.as_str());
         lines.push(format!("{system} did not take part: {}", skipped.why));
     }
+    lines.extend(comparison.unfinished.iter().map(ToString::to_string));
     lines.extend(view.collection.notes.iter().cloned());
     lines.extend(flags(view));
     if lines.is_empty() {
