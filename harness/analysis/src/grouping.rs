@@ -20,6 +20,8 @@ use crate::steadiness;
 const HALF_WIDTH_MAX: f64 = 0.1;
 /// A quantile with fewer samples than this beyond it moves by several percent with each of them.
 const SAMPLES_BEYOND_MIN: u64 = 50;
+/// The replies of a closed loop may come in bursts, so a window may count one too many or too few. All repeats may err alike.
+const ROUNDS_MIN: u64 = 50;
 
 /// `runs` is not empty.
 pub fn group(directory: &Path, runs: Vec<RunFolder>) -> (Comparison, Vec<LoadedCell>) {
@@ -220,6 +222,12 @@ fn flags(runs: &[RunFolder], summary: &Summary) -> Vec<String> {
         flags.push("interval too wide".into());
     }
     let fewest = runs.iter().map(|run| run.result.acknowledged).min();
+    if let Load::Closed { outstanding, .. } = runs[0].result.load {
+        let rounds = fewest.unwrap_or(0) / u64::from(outstanding.max(1));
+        if rounds < ROUNDS_MIN {
+            flags.push(format!("throughput rests on {rounds} rounds of the loop"));
+        }
+    }
     for (name, one_in) in [("p99", 100), ("p99.9", 1_000)] {
         let beyond = fewest.unwrap_or(0) / one_in;
         if beyond < SAMPLES_BEYOND_MIN {
@@ -310,6 +318,26 @@ fn figures(cells: &[LoadedCell], index: usize, figure: Figure) -> Vec<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_closed_loop_with_few_rounds_is_flagged() {
+        let is_flagged = |acknowledged| {
+            let result = RunResult {
+                load: Load::closed(64, 4),
+                acknowledged,
+                ..RunResult::default()
+            };
+            let runs = [RunFolder {
+                path: "run".into(),
+                result,
+                timeline: None,
+                latencies: None,
+            }];
+            let flags = flags(&runs, &summary(&runs).unwrap());
+            flags.iter().any(|flag| flag.contains("rounds of the loop"))
+        };
+        assert_eq!([576, 64 * ROUNDS_MIN].map(is_flagged), [true, false]);
+    }
 
     #[test]
     fn small_socket_buffers_set_runs_apart_and_the_race_for_locked_memory_does_not() {
