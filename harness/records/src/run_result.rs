@@ -255,7 +255,7 @@ pub struct RunResult {
     /// counters.
     #[serde(default)]
     pub replica_gauges: BTreeMap<u8, BTreeMap<String, u64>>,
-    /// What the clients counted in the measured window, summed.
+    /// What the clients counted from their start to their end, summed. That includes the warm-up.
     #[serde(default)]
     pub client_counters: BTreeMap<String, u64>,
 }
