@@ -7,11 +7,30 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use protobuf::{CodedInputStream, CodedOutputStream, Message as _};
-use raft::eraftpb::Message;
+use raft::eraftpb::{Message, MessageType};
 use synod_baseline_shell::Malformed;
 
 const PREFIX_BYTES: usize = 4;
 const HEAD_BYTES: usize = PREFIX_BYTES + 4;
+
+/// A copy of a value of this length costs more than a message of its own.
+const LONG_BYTES: usize = 64 << 10;
+
+/// Passes on a message, or one for each of its entries if those are long, as the library does with a lower `max_size_per_msg`.
+pub fn divide(mut message: Message, mut pass_on: impl FnMut(Message)) {
+    let entries = message.get_entries();
+    let bytes: usize = entries.iter().map(|entry| entry.data.len()).sum();
+    let is_append = message.get_msg_type() == MessageType::MsgAppend;
+    if !is_append || entries.len() < 2 || bytes < entries.len() * LONG_BYTES {
+        return pass_on(message);
+    }
+    for entry in message.take_entries() {
+        let mut part = message.clone();
+        (message.index, message.log_term) = (entry.index, entry.term);
+        part.mut_entries().push(entry);
+        pass_on(part);
+    }
+}
 
 /// The head and the body of the message's frame.
 pub fn encode(mut message: Message) -> (Bytes, Bytes) {
@@ -53,7 +72,7 @@ pub fn decode(mut frame: Bytes) -> Result<Message, Malformed> {
 
 #[cfg(test)]
 mod tests {
-    use raft::eraftpb::{Entry, MessageType};
+    use raft::eraftpb::Entry;
 
     use super::*;
 
@@ -68,6 +87,21 @@ mod tests {
         };
         message.set_entries(values.iter().map(entry).collect::<Vec<_>>().into());
         message
+    }
+
+    #[test]
+    fn long_entries_travel_alone_and_each_names_the_one_before() {
+        let parts = |value: &'static [u8]| {
+            let (mut whole, mut parts) = (message(&[value; 2]), Vec::new());
+            whole.log_term = 2;
+            (whole.entries[0].index, whole.entries[1].index) = (8, 9);
+            divide(whole, |it| {
+                parts.push((it.index, it.log_term, it.entries.len()))
+            });
+            parts
+        };
+        assert_eq!(parts(b"short"), [(7, 2, 2)]);
+        assert_eq!(parts(&[0; LONG_BYTES]), [(7, 2, 1), (8, 3, 1)]);
     }
 
     #[test]

@@ -28,7 +28,8 @@ synod_engine::define_metrics! {
     STEP_ERRORS: Counter, Messages;
 }
 
-/// The library counts time in ticks; heartbeats and elections are a few of them.
+/// The library counts time in ticks. Ticks longer than this would round its timeouts down.
+const TICK_NS_MAX: u64 = 10_000_000;
 const TICKS_PER_HEARTBEAT: u64 = 3;
 const TICKS_PER_TURN_MAX: u64 = 2 * TICKS_PER_HEARTBEAT;
 /// `batch_append` ignores `max_size_per_msg`, so a follower that catches up gets all that is in memory as one message.
@@ -41,6 +42,8 @@ pub struct RaftRs {
     node: RawNode<Store>,
     cache_bytes_max: usize,
     durable: Lsn,
+    /// The record of the newest term and vote.
+    term_lsn: Lsn,
     /// Readies that wait for the disk, in order.
     pending: VecDeque<Pending>,
     /// Questions whether this replica still leads that were answered, each with the index that has to be applied.
@@ -91,8 +94,10 @@ impl RaftRs {
         let entries = ready.take_entries();
         let store = self.node.mut_store();
         // Before the entries: no record may be of a term that a restart would not know.
-        if let Some(hard_state) = ready.hs() {
-            store.set_hard_state(hard_state, out);
+        if let Some(hard_state) = ready.hs()
+            && let Some(lsn) = store.set_hard_state(hard_state, out)
+        {
+            self.term_lsn = lsn;
         }
         for entry in entries {
             store.append(entry, committed, out);
@@ -102,10 +107,19 @@ impl RaftRs {
             applied = Some(entry.index);
             out.choose(entry.data);
         }
+        // The library holds back everything that a follower says. But the answer to a heartbeat proves only the term, and reads wait for it.
+        let mut messages = ready.take_persisted_messages();
+        let may_leave = |message: &mut Message| {
+            message.get_msg_type() == MessageType::MsgHeartbeatResponse
+                && self.term_lsn <= self.durable
+        };
+        for message in messages.extract_if(.., may_leave) {
+            send(message, self.heartbeat_lane, out);
+        }
         self.pending.push_back(Pending {
             lsn: out.appended(),
             number: ready.number(),
-            messages: ready.take_persisted_messages(),
+            messages,
         });
         self.node.advance_append_async(ready);
         if let Some(applied) = applied {
@@ -167,6 +181,7 @@ impl Protocol for RaftRs {
             node,
             cache_bytes_max: config.limits.cache_bytes_max,
             durable,
+            term_lsn: durable,
             pending: VecDeque::new(),
             reads: VecDeque::new(),
             confirmed: 0,
@@ -305,20 +320,22 @@ impl Protocol for RaftRs {
 }
 
 fn tick_ns(timers: &Timers) -> u64 {
-    timers.heartbeat_ns / TICKS_PER_HEARTBEAT
+    TICK_NS_MAX.min(timers.heartbeat_ns / TICKS_PER_HEARTBEAT)
 }
 
 /// Each setting's reason is in README.md.
 fn raft_config(id: u64, applied: Slot, timers: &Timers) -> Config {
     let ticks = |nanos: u64| (nanos / tick_ns(timers)) as usize;
     let election_tick = ticks(timers.election_timeout_ns);
+    // The first tick comes at any time after the leader's last message.
+    let min_election_tick = election_tick + 1;
     Config {
         id,
         applied: applied.0,
-        heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
+        heartbeat_tick: ticks(timers.heartbeat_ns),
         election_tick,
-        min_election_tick: election_tick,
-        max_election_tick: election_tick + ticks(timers.election_jitter_ns).max(1),
+        min_election_tick,
+        max_election_tick: min_election_tick + ticks(timers.election_jitter_ns).max(1),
         max_size_per_msg: 1 << 20,
         max_inflight_msgs: 256,
         batch_append: true,
@@ -341,6 +358,11 @@ fn send(message: Message, heartbeat_lane: Lane, out: &mut Output) {
         MessageType::MsgHeartbeat => heartbeat_lane,
         _ => Lane::Control,
     };
-    let (head, body) = codec::encode(message);
-    out.send(to, lane, head, body);
+    codec::divide(message, |part| {
+        let (head, body) = codec::encode(part);
+        out.send(to, lane, head, body);
+    });
 }
+
+#[cfg(test)]
+mod tests;

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 use synod_baseline_shell::{Log, Output, Recovered};
-use synod_engine::ids::{Ballot, ReplicaId, Slot};
+use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot};
 use synod_engine::message::{Accept, Record, Value};
 use synod_engine::seams::WalRead;
 
@@ -52,15 +52,16 @@ impl Store {
     }
 
     /// Makes a changed term or vote a record. A commit index alone is none: the next entry carries it.
-    pub fn set_hard_state(&mut self, hard_state: &HardState, out: &mut Output) {
+    pub fn set_hard_state(&mut self, hard_state: &HardState, out: &mut Output) -> Option<Lsn> {
         let before = std::mem::replace(&mut self.hard_state, hard_state.clone());
-        if (before.term, before.vote) != (hard_state.term, hard_state.vote) {
+        let has_changed = (before.term, before.vote) != (hard_state.term, hard_state.vote);
+        has_changed.then(|| {
             let ballot = Ballot {
                 round: hard_state.term,
                 replica: ReplicaId(hard_state.vote as u8),
             };
-            out.append(Record::Promised { ballot });
-        }
+            out.append(Record::Promised { ballot })
+        })
     }
 
     /// Writes an entry over whatever the log had from its index on.

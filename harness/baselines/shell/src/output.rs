@@ -9,7 +9,7 @@ use synod_engine::wire::{Frame, Lane};
 pub struct Output {
     appended: Lsn,
     pub(crate) records: Vec<(Lsn, Record)>,
-    pub(crate) frames: Vec<(ReplicaId, Lane, Frame)>,
+    frames: Vec<(ReplicaId, Lane, Frame)>,
     pub(crate) chosen: Vec<Value>,
     pub(crate) reads: Vec<(Slot, Slot)>,
 }
@@ -41,6 +41,11 @@ impl Output {
     /// Sends `head` and `body`, back to back, to a peer. `head` starts with the length of the rest, u32 little-endian.
     pub fn send(&mut self, to: ReplicaId, lane: Lane, head: Bytes, body: Bytes) {
         self.frames.push((to, lane, Frame { head, body }));
+    }
+
+    /// What is to be sent, in order.
+    pub fn take_frames(&mut self) -> impl Iterator<Item = (ReplicaId, Lane, Frame)> {
+        self.frames.drain(..)
     }
 
     /// The value of the next slot is chosen; an empty one is a no-op.

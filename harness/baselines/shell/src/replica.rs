@@ -421,7 +421,7 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
         }
         self.take_over_if_due(now);
         self.protocol.flush(now, &mut self.out);
-        for (to, lane, frame) in self.out.frames.drain(..) {
+        for (to, lane, frame) in self.out.take_frames() {
             self.network.send(to, lane, frame);
         }
         self.network.flush_peers();
