@@ -290,10 +290,7 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
     /// Hands on what gathered since the last turn, as far as the window has room.
     fn propose(&mut self) {
         let mut values = Vec::new();
-        let limits = &self.limits;
-        while (self.in_flight.len() as u64) < limits.window_slots_max
-            && self.in_flight_bytes < limits.window_bytes_max
-            && self.protocol.has_room()
+        while self.has_room_in_window()
             && let Some(value) = self.batcher.take()
         {
             self.in_flight.push_back(value.len());
@@ -304,6 +301,12 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
             self.counters.proposals += values.len() as u64;
             self.protocol.propose(values);
         }
+    }
+
+    fn has_room_in_window(&self) -> bool {
+        (self.in_flight.len() as u64) < self.limits.window_slots_max
+            && self.in_flight_bytes < self.limits.window_bytes_max
+            && self.protocol.has_room()
     }
 
     fn apply(&mut self) {
@@ -448,6 +451,10 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
     }
 
     fn deadline(&self) -> Time {
+        // A turn makes room only after it has proposed.
+        if self.serving && self.batcher.bytes() > 0 && self.has_room_in_window() {
+            return Time(0);
+        }
         let protocol = self.protocol.deadline();
         let others = [self.status.deadline(), self.reads.deadline()];
         others.into_iter().flatten().fold(protocol, Time::min)
