@@ -3,6 +3,7 @@
 //! A session for each connection would cost the replicas an entry in their log whenever somebody connects. Since a connection
 //! waits for the replies to one batch before it sends the next, its commands keep their order in any session.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,8 +42,17 @@ pub struct Cluster {
     /// Asks without a session.
     reader: Room<Client>,
     deadline: Duration,
-    sessions: [Room<Mutex<Option<Arc<Client>>>>; SESSIONS],
+    sessions: [Room<Mutex<Session>>; SESSIONS],
 }
+
+#[derive(Default)]
+struct Session {
+    client: Option<Arc<Client>>,
+    /// This outlasts the command that has begun it. Each command of a long queue may have less time left than it takes.
+    opening: Option<Opening>,
+}
+
+type Opening = Pin<Box<dyn Future<Output = Result<Client, ClientError>> + Send>>;
 
 /// Something that takes so many bytes at once and no more. Whoever has others waits here, in the order of arrival.
 struct Room<T> {
@@ -75,7 +85,7 @@ impl Cluster {
         Ok(Cluster {
             deadline: config.deadline,
             reader: Room::new(Client::observe(config)?),
-            sessions: std::array::from_fn(|_| Room::new(Mutex::new(None))),
+            sessions: std::array::from_fn(|_| Room::new(Mutex::default())),
         })
     }
 
@@ -136,11 +146,9 @@ impl Cluster {
     }
 
     async fn read(&self, question: Bytes, shared: &Shared) -> Replied {
-        let answer = timeout(self.deadline, async {
-            let _room = self.reader.enter(question.len()).await;
-            self.reader.inner.query(question).await
-        });
-        let answer = answer.await.map_err(|error| unanswered(&error, shared))?;
+        let room = timeout(self.deadline, self.reader.enter(question.len())).await;
+        let _room = room.map_err(|error| unanswered(&error, shared))?;
+        let answer = self.reader.inner.query(question).await;
         answer.map_err(|error| unanswered(&error, shared))
     }
 
@@ -186,7 +194,7 @@ impl Cluster {
         Ok(whole.freeze())
     }
 
-    /// All waits share one deadline. A command that was first sent after it would surprise a client that has given up.
+    /// All waits share one deadline, so that a client which waits a little longer gets a reply.
     async fn write(&self, connection: u64, command: Bytes, shared: &Shared) -> Replied {
         let at = connection as usize % SESSIONS;
         let bytes = command.len();
@@ -224,21 +232,30 @@ impl Cluster {
 
     /// A client with an open session. If the cluster has forgotten it, or refused something for good, there will be another.
     async fn client(&self, at: usize) -> Result<Arc<Client>, ClientError> {
-        let mut slot = self.sessions[at].inner.lock().await;
-        if let Some(client) = &*slot
+        let mut session = self.sessions[at].inner.lock().await;
+        if let Some(client) = &session.client
             && client.session().is_some()
         {
             return Ok(Arc::clone(client));
         }
-        let client = Arc::new(self.reader.inner.connect_another().await?);
-        *slot = Some(Arc::clone(&client));
-        Ok(client)
+        let open = || -> Opening { Box::pin(self.reader.inner.connect_another()) };
+        let opened = match &mut session.opening {
+            Some(begun) => begun.await.ok(),
+            None => None,
+        };
+        // The time of an earlier attempt may have run out long ago, which says nothing about the cluster now.
+        let opened = match opened {
+            Some(client) => Ok(client),
+            None => session.opening.insert(open()).await,
+        };
+        session.opening = None;
+        Ok(Arc::clone(session.client.insert(Arc::new(opened?))))
     }
 
     /// Closes the sessions, so that the replicas need not remember them.
     pub async fn close(self) {
         for room in self.sessions {
-            let client = room.inner.into_inner().and_then(Arc::into_inner);
+            let client = room.inner.into_inner().client.and_then(Arc::into_inner);
             if let Some(client) = client {
                 client.close().await;
             }
