@@ -84,6 +84,8 @@ impl<'a> Conversation<'a> {
     /// Answers a command that was too long to be kept.
     pub fn refuse_long(&mut self, batch: &mut Batch) {
         self.spoil();
+        // Its name is gone, and may have been WATCH.
+        self.watch.spoil();
         let complaint = self.too_long();
         self.complain(&complaint, batch);
     }

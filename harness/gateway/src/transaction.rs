@@ -38,7 +38,7 @@ impl Transaction {
         self.is_spoiled
     }
 
-    /// Every command adds to this, so its limit is one on their number too.
+    /// Every command adds to this, so its limit also bounds their number.
     pub fn bytes(&self) -> usize {
         self.draft.bytes() + self.ready_bytes
     }

@@ -8,12 +8,12 @@ const ABORTED: &str = "-EXECABORT Transaction discarded because of previous erro
 #[test]
 fn a_transaction_does_nothing_if_its_keys_could_not_be_watched() {
     let shared = shared(None);
-    for is_refused in [false, true] {
+    for key_bytes in [1, 1 << 16, 2 << 20] {
         let mut talk = Talk::new(&shared);
-        if is_refused {
-            let key = "k".repeat(1 << 16);
-            let watch = format!("*3\r\n$5\r\nwatch\r\n$1\r\na\r\n$65536\r\n{key}\r\n");
-            assert!(talk.send(watch.as_bytes()).starts_with(b"-ERR the key"));
+        if key_bytes > 1 {
+            let key = "k".repeat(key_bytes);
+            let watch = format!("*3\r\n$5\r\nwatch\r\n$1\r\na\r\n${key_bytes}\r\n{key}\r\n");
+            assert!(talk.send(watch.as_bytes()).starts_with(b"-ERR the"));
         } else {
             talk.intake.input.extend_from_slice(b"watch a\n");
             let (mut batch, mut out) = (Batch::new(UnixMs(1)), BytesMut::new());
