@@ -52,7 +52,8 @@ impl Clock {
     }
 
     fn time_at(&self, system: UnixMs, now: Instant) -> UnixMs {
-        system.max(self.heard().time_at(now))
+        // Any client of the cluster can set the time to its limit, and the store refuses all commands beyond it.
+        system.max(self.heard().time_at(now)).min(UnixMs::MAX)
     }
 
     /// The store says that a command has brought this time.
@@ -85,7 +86,8 @@ impl Clock {
     pub fn ahead_ms(&self) -> u64 {
         // Read once: it goes on between two readings.
         let system = system_time();
-        self.time_at(system, Instant::now()).0 - system.0
+        let time = self.time_at(system, Instant::now());
+        time.0.saturating_sub(system.0)
     }
 
     fn heard(&self) -> std::sync::MutexGuard<'_, Heard> {
@@ -101,6 +103,8 @@ fn system_time() -> UnixMs {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
+
+    use synod_engine::machine::kv::{Step, Steps};
 
     use super::*;
 
@@ -119,6 +123,15 @@ mod tests {
             }
             assert!(store.0 <= 1_000 * second + 10, "{store:?}");
         }
+    }
+
+    #[test]
+    fn time_never_passes_what_the_store_accepts() {
+        let (clock, start) = (Clock::new(), Instant::now());
+        clock.hear_at(UnixMs::MAX, UnixMs(1), start);
+        let time = clock.time_at(UnixMs(1), start + Duration::from_secs(1));
+        let command = Steps::encode(time, &[Step::Time]).unwrap();
+        assert!(Steps::decode(&command).is_some());
     }
 
     #[test]

@@ -19,9 +19,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 /// The first byte of such a command.
 pub const STEPS: u8 = 5;
 
-/// Far beyond what a clock says. A command with a later time is malformed: it would stop time for everybody.
-const UNIX_MS_MAX: u64 = 1 << 48;
-
 const GET: u8 = 1;
 const LENGTH: u8 = 2;
 const LIFETIME: u8 = 3;
@@ -47,6 +44,11 @@ const UNTIL: u8 = 3;
 /// Milliseconds since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UnixMs(pub u64);
+
+impl UnixMs {
+    /// Far beyond what a clock says. A command with a later time is malformed, so that lifetimes can be added to any time.
+    pub const MAX: UnixMs = UnixMs((1 << 48) - 1);
+}
 
 /// A command that consists of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -179,7 +181,7 @@ impl<'a> Steps<'a> {
         while !rest.is_empty() {
             Step::take(&mut rest)?;
         }
-        let is_sound = now.0 < UNIX_MS_MAX && !encoded.is_empty();
+        let is_sound = now <= UnixMs::MAX && !encoded.is_empty();
         is_sound.then_some(Steps { now, encoded })
     }
 
