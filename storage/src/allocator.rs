@@ -215,10 +215,13 @@ impl<D: Disk> SegmentAllocator<D> {
 
     fn told(&self, job: Job, error: &io::Error) -> String {
         let (what, name) = match job {
-            Job::Renew(sequence) if error.kind() == io::ErrorKind::WouldBlock => (
-                "waiting for a write of an earlier process to",
-                sequence.segment_name(),
-            ),
+            Job::Renew(sequence) if error.kind() == io::ErrorKind::WouldBlock => {
+                let path = self.disk.path(&sequence.segment_name());
+                let path = path.display();
+                return format!(
+                    "{path} is locked: a write of an earlier process has not ended yet"
+                );
+            }
             Job::Renew(sequence) => ("preparing segment", sequence.segment_name()),
             Job::Prepare => ("preparing segment", self.next.segment_name()),
             Job::Recycle(sequence) => ("recycling segment", sequence.ready_name()),
@@ -343,7 +346,7 @@ impl<D: Disk> SegmentAllocator<D> {
     fn take_ready_file(&mut self) -> io::Result<Option<Source<D::File>>> {
         while let Some(name) = self.ready_files.front().cloned() {
             if self.has_full_size(&name)?
-                && let Some(identity) = self.identity_of(&name)?
+                && let Some(identity) = unless_unreadable(self.identity_of(&name))?
             {
                 let file = self.disk.open(&name, OpenMode::Segment)?;
                 self.ready_files.pop_front();
@@ -369,10 +372,7 @@ impl<D: Disk> SegmentAllocator<D> {
     fn identity_of(&self, name: &str) -> io::Result<Option<SegmentIdentity>> {
         let file = self.disk.open(name, OpenMode::Read)?;
         let mut page = vec![0; PAGE];
-        match self.disk.read_at(&file, 0, &mut page) {
-            Err(error) if is_unreadable(&error) => return Ok(None),
-            read => read?,
-        }
+        self.disk.read_at(&file, 0, &mut page)?;
         let header = SegmentHeader::decode(&page).ok();
         Ok(header
             .filter(|header| header.segment_bytes == self.segment_bytes)
@@ -446,6 +446,14 @@ impl<D: Disk> SegmentAllocator<D> {
 /// and small ones then slow down every later write (docs/decisions/59-the-first-write.md).
 fn zeros() -> io::Result<AlignedBuffer> {
     AlignedBuffer::in_huge_pages(HUGE_PAGE_BYTES)
+}
+
+/// Only for a file that can be deleted instead. One that is used again needs another identity than it has.
+fn unless_unreadable<T>(read: io::Result<Option<T>>) -> io::Result<Option<T>> {
+    match read {
+        Err(error) if is_unreadable(&error) => Ok(None),
+        read => read,
+    }
 }
 
 /// An operator who needs room may delete the files that wait to be used again.

@@ -17,6 +17,7 @@ use synod_engine::ids::Lsn;
 
 use crate::disk::{Disk, OpenMode};
 use crate::format::{Identity, check_common, cluster_at_16, put_checksum, put_common, u64_at};
+use crate::retries::is_unreadable;
 
 pub const STOPPED_FILE: &str = "stopped";
 pub const STOPPED_TEMPORARY: &str = "stopped.tmp";
@@ -62,7 +63,10 @@ pub fn read<D: Disk>(disk: &D, identity: &Identity) -> io::Result<Option<Lsn>> {
     }
     let mut bytes = vec![0; BYTES];
     let file = disk.open(STOPPED_FILE, OpenMode::Read)?;
-    disk.read_at(&file, 0, &mut bytes)?;
+    match disk.read_at(&file, 0, &mut bytes) {
+        Err(error) if is_unreadable(&error) => return Ok(None),
+        read => read?,
+    }
     let own = check_common(&bytes, MAGIC, VERSION).is_ok()
         && cluster_at_16(&bytes) == identity.cluster
         && bytes[32] == identity.replica.0;
@@ -106,6 +110,9 @@ mod tests {
             ..identity
         };
         assert_eq!(read(&disk, &other).unwrap(), None);
+        disk.make_unreadable(STOPPED_FILE, 0);
+        assert_eq!(read(&disk, &identity).unwrap(), None);
+        write(&disk, &identity, Lsn(8)).unwrap();
         let file = disk.open(STOPPED_FILE, OpenMode::Read).unwrap();
         disk.write_at(&file, 40, &[9]).unwrap();
         assert_eq!(read(&disk, &identity).unwrap(), None);

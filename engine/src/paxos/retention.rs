@@ -85,7 +85,7 @@ pub struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// Replay sees no padding, and nothing that is unused. The sizes of segments include both, but the first one after the snapshot may begin before it.
+    /// Replay sees neither padding nor the unused ends of files. The sizes of segments include both, but the first one after the snapshot may begin before it.
     fn bytes_after_snapshot(&self) -> u64 {
         let covered = self.complete.last().map_or(Slot::ZERO, |it| it.slot);
         let later = self.segments.iter().filter(|it| it.slot_max > covered);

@@ -249,7 +249,7 @@ impl Replica {
         }
     }
 
-    /// Likewise a replica that was added, without which nothing may be chosen any more.
+    /// The leader does the same for a replica that was added, because a quorum may need it.
     pub(super) fn tell_of_addition(
         &mut self,
         now: Time,

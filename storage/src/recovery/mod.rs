@@ -36,7 +36,7 @@
 //! - If the first sector has a current stamp but a wrong header, or all stamps are current and the checksum is wrong,
 //!   this is also damage and an error, because a disk writes sectors atomically.
 //! - If a later segment is missing or has a damaged header, nobody knows what it contained, which is an error too.
-//! - So is a page that the disk can't read, here or later. Before a live group, it counts like a sector that was lost.
+//! - A page that the disk can't read, here or later, is also an error. Before a live group, it counts like a sector that was lost.
 //! - Otherwise there is a sector without a current stamp, which was never written: the write was torn, or never started.
 //!   Everything after it overtook that write and was never acknowledged. It is cut off.
 //!

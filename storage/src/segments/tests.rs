@@ -97,6 +97,18 @@ fn the_log_goes_on_after_a_shortage_even_if_it_wants_no_more_than_the_reserve() 
     assert!(segments.begin(Slot::ZERO));
 }
 
+/// It might get the identity that it has, and with it the groups that were cut off.
+#[test]
+fn an_empty_segment_whose_header_cannot_be_read_any_more_is_not_used() {
+    let disk = initialised();
+    let identity = read_identity(&disk).unwrap();
+    let recovered = recover(&disk, &identity, Slot::ZERO, &mut |_| {}).unwrap();
+    disk.make_unreadable(&Sequence::FIRST.segment_name(), 0);
+    let log = OperatorLog::default();
+    let segments = Segments::new(disk, None, &options(), &identity, &recovered, log);
+    segments.unwrap().collect().unwrap_err();
+}
+
 #[test]
 fn a_lack_of_file_handles_is_no_full_disk() {
     let mut segments = opened();

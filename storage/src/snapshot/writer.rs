@@ -289,6 +289,8 @@ impl<D: Disk> Writer<D> {
                     .map_err(during("renaming"))
             });
         if let Err(trouble) = written {
+            // A file that is open is not freed in steps.
+            drop(current);
             self.remove_temporary();
             return self.failed(trouble, None);
         }
