@@ -327,9 +327,10 @@ impl StateMachine for KvMachine {
             out.put_u64_le(hash);
             return true;
         }
-        if self.snapshot_has_values {
+        // Commands overwrite deadlines too, and their copies can't wait until all values are written.
+        if self.snapshot_has_values || self.deadlines.snapshot_bytes() > self.values.saved_bytes() {
             out.put_u8(PIECE_DEADLINES);
-            return self.deadlines.write_snapshot(bytes_max, out);
+            return self.deadlines.write_snapshot(bytes_max, out) || !self.snapshot_has_values;
         }
         out.put_u8(PIECE_ENTRIES);
         self.snapshot_has_values = !self.values.step_walk(bytes_max, out);

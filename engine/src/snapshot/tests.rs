@@ -8,7 +8,7 @@ use crate::config::{Config, Limits};
 use crate::entry::Readmission;
 use crate::ids::{CommandNumber, Incarnation, Lsn, ReplicaId, SessionId, Slot};
 use crate::machine::KvMachine;
-use crate::machine::kv::KvCommand;
+use crate::machine::kv::{KvCommand, Lifetime, Step, Steps, UnixMs};
 use crate::members::Members;
 use crate::message::{SnapshotInfo, Value};
 use crate::metrics::Report;
@@ -364,4 +364,42 @@ fn a_snapshot_keeps_up_with_turns_that_overwrite_much_more_than_a_step_has() {
     assert!(store.checksum.is_some(), "it was abandoned");
     urgencies.dedup();
     assert_eq!(urgencies, [false, true, false]);
+}
+
+#[test]
+fn a_snapshot_keeps_up_with_turns_that_renew_lifetimes() {
+    fn put(state: &mut State<KvMachine>, key: u32, lifetime_ms: u64) {
+        let (key, value) = (&key.to_le_bytes().repeat(25), &[7; 1_000]);
+        let lifetime = Lifetime::For(lifetime_ms);
+        let command = Steps::encode(
+            UnixMs(1),
+            &[Step::Put {
+                key,
+                value,
+                lifetime,
+            }],
+        );
+        let command = command.expect("a short key");
+        (state.machine).apply(&command, &mut Reply::new(&mut Vec::new(), 100));
+    }
+    let (mut state, mut store) = (State::new(KvMachine::default()), Kept::default());
+    (0..4_000).for_each(|key| put(&mut state, key, 1_000));
+    let hash = state.machine.hash();
+    let limits = Limits {
+        snapshot_kept_bytes_max: 128 << 10,
+        ..limits()
+    };
+    let mut taking = SnapshotWriter::begin(&mut state, &members(), Lsn(0), &mut store);
+    let mut keys = (0..4_000).rev();
+    while taking.step(&mut state, &mut store, 10_000, &limits, Lsn(0)) == WriteProgress::More {
+        (keys.by_ref().take(8)).for_each(|key| put(&mut state, key, 2_000));
+    }
+    assert!(store.checksum.is_some(), "it was abandoned");
+    let mut restored = restore(&store.bytes, 1 << 20).expect("it is intact").state;
+    assert_eq!(restored.machine.hash(), hash);
+    (0..4_000)
+        .rev()
+        .take(4_000 - keys.len())
+        .for_each(|key| put(&mut restored, key, 2_000));
+    assert_eq!(restored.machine.hash(), state.machine.hash());
 }
