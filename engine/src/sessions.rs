@@ -239,6 +239,11 @@ impl Sessions {
         }
     }
 
+    /// The number of sessions that an owner has.
+    pub fn count_of(&self, owner: Owner) -> usize {
+        self.ranks.count(owner)
+    }
+
     /// Who has to make room for another session of `opener`: that owner itself, unless another one would still have more.
     pub fn largest_owner(&self, opener: Owner) -> Owner {
         self.ranks.largest_owner(opener)

@@ -1,7 +1,7 @@
 //! Which sessions make room for others when there are too many: those whose clients have left. Only the leader knows
 //! that, so it chooses them, and writes its choice to the log.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use crate::ids::{Owner, SessionId, Time};
 use crate::sessions::{Rank, SESSIONS_MAX, Sessions};
@@ -20,8 +20,10 @@ pub struct Evictions {
     left: HashMap<SessionId, Time>,
     /// Clients that this leader has never heard of may have been here until then.
     since: Option<Time>,
-    /// Sessions whose eviction was admitted but not yet applied.
-    under_way: HashSet<SessionId>,
+    /// Sessions whose eviction was admitted but not yet applied, each with its owner and the one who gets its place.
+    under_way: HashMap<SessionId, [Owner; 2]>,
+    /// How many sessions each owner will gain by those. None of these is zero.
+    gains: HashMap<Owner, isize>,
     /// How far the sessions of each owner were looked through.
     searches: HashMap<Owner, Search>,
     /// The same for all sessions, in search of one whose client has been away for long.
@@ -45,7 +47,7 @@ impl Evictions {
     }
 
     /// Chooses the session that goes when `opener` opens another one: the first of the largest owner whose client is away, or else any
-    /// whose client has been away for long. Failing that, an owner with more sessions than the opener loses one in any case. Each search
+    /// whose client has been away for long. Failing that, an owner with more sessions than the opener loses one that has no command under way. Each search
     /// for an absent client looks at a session once in [`SEARCH_NS`].
     pub fn choose(
         &mut self,
@@ -54,6 +56,20 @@ impl Evictions {
         sessions: &mut Sessions,
         is_connected: impl Fn(SessionId) -> bool,
     ) -> Option<Rank> {
+        let rank = self.find(now, opener, sessions, is_connected)?;
+        self.under_way.insert(rank.session, [rank.owner, opener]);
+        self.pass_on(rank.owner, opener);
+        Some(rank)
+    }
+
+    fn find(
+        &mut self,
+        now: Time,
+        opener: Owner,
+        sessions: &mut Sessions,
+        is_connected: impl Fn(SessionId) -> bool,
+    ) -> Option<Rank> {
+        let stays = |rank: &Rank| !self.under_way.contains_key(&rank.session);
         let since = *self.since.get_or_insert(now);
         if now >= self.searches_end {
             self.searches.clear();
@@ -67,7 +83,7 @@ impl Evictions {
         };
         for rank in sessions.candidates(opener, search.away) {
             search.away = Some(rank);
-            if is_away(rank.session, ABSENCE_NS) && self.under_way.insert(rank.session) {
+            if is_away(rank.session, ABSENCE_NS) && stays(&rank) {
                 return Some(rank);
             }
         }
@@ -78,22 +94,37 @@ impl Evictions {
         {
             self.long_away = Some(rank);
             let is_long_away = rank.owner != largest && is_away(rank.session, LONG_ABSENCE_NS);
-            if is_long_away && self.under_way.insert(rank.session) {
+            if is_long_away && stays(&rank) {
                 return Some(rank);
             }
         }
-        if largest == opener {
+        // Thousands may be opened before the first one is applied.
+        let gain = |owner| self.gains.get(&owner).copied().unwrap_or(0);
+        let count = |owner| sessions.count_of(owner).saturating_add_signed(gain(owner));
+        if count(largest) <= count(opener) + 1 {
             return None;
         }
         sessions.candidates(opener, search.any).find(|rank| {
             search.any = Some(*rank);
-            self.under_way.insert(rank.session)
+            stays(rank)
         })
+    }
+
+    fn pass_on(&mut self, from: Owner, to: Owner) {
+        for (owner, change) in [(from, -1), (to, 1)] {
+            let gain = self.gains.entry(owner).or_default();
+            *gain += change;
+            if *gain == 0 {
+                self.gains.remove(&owner);
+            }
+        }
     }
 
     /// An eviction was applied.
     pub fn done(&mut self, session: SessionId) {
-        self.under_way.remove(&session);
+        if let Some([owner, opener]) = self.under_way.remove(&session) {
+            self.pass_on(opener, owner);
+        }
         self.left.remove(&session);
     }
 
@@ -110,6 +141,7 @@ impl Evictions {
         (self.since, self.searches_end) = (None, Time(0));
         self.left.clear();
         self.under_way.clear();
+        self.gains.clear();
     }
 
     pub fn end_turn(&mut self, now: Time, sessions: &Sessions) {
@@ -127,6 +159,7 @@ impl Evictions {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
+    use std::collections::HashSet;
 
     use super::*;
     use crate::entry::Entry;

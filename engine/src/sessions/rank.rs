@@ -81,7 +81,7 @@ impl Ranks {
         }
     }
 
-    fn count(&self, owner: Owner) -> usize {
+    pub fn count(&self, owner: Owner) -> usize {
         self.owners.get(&owner).copied().unwrap_or(0)
     }
 

@@ -131,6 +131,19 @@ fn the_owner_with_the_most_sessions_loses_one_though_all_its_clients_are_connect
 }
 
 #[test]
+fn an_owner_that_opens_many_sessions_at_once_gets_no_more_than_its_half() {
+    let mut fixture = Fixture::new();
+    for token in 1..SESSIONS_MAX as u64 {
+        let owner = Owner(if token < 8_200 { 0 } else { 1 });
+        fixture.execute(&Entry::Open { token, owner });
+    }
+    fixture.admission.name_client(ClientId(7), Owner(1));
+    let verdicts = (20_000..20_100).map(|token| fixture.open(token, ClientId(7)));
+    let evictions = verdicts.filter(|verdict| matches!(verdict, OpenVerdict::InsteadOf(_)));
+    assert_eq!(evictions.count(), 8);
+}
+
+#[test]
 fn a_session_that_was_active_again_is_not_evicted() {
     let mut fixture = Fixture::new();
     let (session, active) = (fixture.session, Slot(1));
