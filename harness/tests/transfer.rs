@@ -75,3 +75,19 @@ fn a_leader_hands_over_before_it_ends_and_not_to_a_replica_that_is_gone() {
     let told = format!("replica {left} takes over");
     assert!(logs.into_iter().any(|log| log.contains(&told)), "{told}");
 }
+
+/// In a rolling upgrade, that answer is the signal to stop the next replica.
+#[test]
+fn a_leader_that_has_died_does_not_lead_already() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 3);
+    let mut replicas = cluster(&files);
+    let first = files.leader();
+    for id in [first % 3 + 1, first] {
+        drop(replicas.remove(&id));
+    }
+    let toml = files.client_toml().replace("= 20000", "= 1000");
+    std::fs::write(files.client_config(), toml).expect("written");
+    let asked = files.admin(&["transfer", "--to", &first.to_string()]);
+    assert_ne!(asked.code, Some(0), "{}", asked.stdout);
+}

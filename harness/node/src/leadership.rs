@@ -54,8 +54,24 @@ pub async fn hand_over(
         let leader = find_leader(client, until).await?;
         let took = None;
         if to == Some(leader) {
-            let next = leader;
-            return Ok(Moved { leader, next, took });
+            // A follower goes on naming its last leader, even one that has died.
+            let status = client.status(leader).await;
+            if status.is_ok_and(|status| status.leading) {
+                let next = leader;
+                return Ok(Moved { leader, next, took });
+            }
+            if Instant::now() >= until {
+                let why = format!(
+                    "replica {} does not say that it leads, and no other leader is known",
+                    leader.0
+                );
+                return Err(Unanswered(format!(
+                    "{why}: `synod admin status` shows which ones answer"
+                ))
+                .into());
+            }
+            tokio::time::sleep(POLL).await;
+            continue;
         }
         let began = Instant::now();
         let answer = client.transfer(leader, Transfer { to, is_dry }).await;
