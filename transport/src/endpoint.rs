@@ -16,7 +16,7 @@ use crate::congestion::LossTolerant;
 use crate::connection_ids::ConnectionIds;
 use crate::counters::Counters;
 use crate::identity::Identity;
-use crate::path::MTU_MIN;
+use crate::path::check_mtu_max;
 use crate::paths::Discovery;
 use crate::quic::{self, Accepting, Dialling, Settings};
 use crate::seeded::Seed;
@@ -107,9 +107,7 @@ pub fn bind(
     mtu_max: u16,
     replica: Option<(&Counters, &quinn::ServerConfig)>,
 ) -> Result<(Endpoint, Arc<GsoSocket>), TransportError> {
-    if mtu_max < MTU_MIN {
-        return Err(TransportError::MtuMax { mtu_max });
-    }
+    check_mtu_max(mtu_max)?;
     let counters = replica.map(|(counters, _)| Arc::clone(&counters.socket));
     let socket =
         GsoSocket::bind(listen, mtu_max, counters.unwrap_or_default()).map_err(|source| {

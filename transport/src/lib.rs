@@ -207,8 +207,11 @@ pub enum TransportError {
     /// TLS rejects the certificates.
     #[error("the certificates cannot be used: {0}")]
     Tls(#[from] rustls::Error),
-    /// `mtu_max` is too small.
-    #[error("mtu_max is {mtu_max}, but QUIC needs at least {MTU_MIN}: raise it")]
+    /// `mtu_max` is out of range.
+    #[error(
+        "mtu_max is {mtu_max}, but QUIC has packets of {MTU_MIN} to {} bytes",
+        path::MTU_CEILING
+    )]
     MtuMax {
         /// The configured value.
         mtu_max: u16,

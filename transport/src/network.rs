@@ -20,6 +20,7 @@ use crate::lookup::{Family, Lookup};
 use crate::mesh::Mesh;
 use crate::metrics;
 use crate::outqueue::OutQueue;
+use crate::path::check_mtu_max;
 use crate::renewal::Renewal;
 use crate::{Address, TransportConfig, TransportError, members, socket};
 

@@ -3,15 +3,24 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-use crate::MTU_MAX_DEFAULT;
+use crate::{MTU_MAX_DEFAULT, TransportError};
 
 /// The smallest UDP payload that discovery may begin with. QUIC requires 1,200 bytes on every path.
 pub const MTU_MIN: u16 = 1_200;
+/// The largest one that QUIC allows.
+pub const MTU_CEILING: u16 = 65_527;
 /// The size of the headers of IP, without options, and of UDP.
 const HEADER_BYTES_V4: u32 = 20 + 8;
 const HEADER_BYTES_V6: u32 = 40 + 8;
 /// The MTU of the loopback interface is 65,536, which with headers is more than IP allows.
 const MTU_MAX: u32 = 65_000;
+
+pub fn check_mtu_max(mtu_max: u16) -> Result<(), TransportError> {
+    match mtu_max {
+        MTU_MIN..=MTU_CEILING => Ok(()),
+        _ => Err(TransportError::MtuMax { mtu_max }),
+    }
+}
 
 /// The largest UDP payload on any of the routes to `addresses`, or the default if there is currently no route. This is
 /// an upper limit for path discovery, which takes into account everything after the first hop.

@@ -344,10 +344,15 @@ async fn misconfiguration_is_named() {
         .expect("it is its own peer");
     assert!(matches!(error, TransportError::ReplicaIds(TWO)), "{error}");
 
-    let mut tiny = cluster.config(2, Limits::default());
-    tiny.mtu_max = 900;
-    let error = crate::common::start(tiny).err().expect("QUIC needs 1200");
-    assert!(error.to_string().contains("mtu_max is 900"), "{error}");
+    for mtu_max in [900, u16::MAX] {
+        let mut config = cluster.config(2, Limits::default());
+        config.mtu_max = mtu_max;
+        let checked = synod_transport::check(&config).err();
+        for error in [checked, crate::common::start(config).err()] {
+            let said = error.expect("QUIC has no such packets").to_string();
+            assert!(said.contains(&format!("mtu_max is {mtu_max}")), "{said}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -17,11 +17,12 @@ use tokio::task::AbortHandle;
 
 use super::ClientConfig;
 use super::orders::{Callee, Orders};
+use crate::TransportError;
 use crate::driver::received::Received;
 use crate::driver::socket::DatagramSocket;
 use crate::lookup::Family;
+use crate::path::check_mtu_max;
 use crate::rate_limited_log::RateLimitedLog;
-use crate::{MTU_MIN, TransportError};
 
 /// A port that was taken more recently than this counts as another one, so that hundreds of clients that miss a replica
 /// don't take a port each.
@@ -58,10 +59,7 @@ impl Drop for Socket {
 impl Sockets {
     pub fn bind(config: &ClientConfig, orders: &Arc<Orders>) -> Result<Sockets, TransportError> {
         let bind = |v4| bind(v4, orders);
-        if config.mtu_max < MTU_MIN {
-            let mtu_max = config.mtu_max;
-            return Err(TransportError::MtuMax { mtu_max });
-        }
+        check_mtu_max(config.mtu_max)?;
         let sockets = config.replicas.iter().map(|(_, address)| address.socket());
         let (mut old, mut new, mut named) = (false, false, false);
         for socket in sockets {

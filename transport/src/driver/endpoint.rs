@@ -35,13 +35,14 @@ use crate::handshake::{HandshakeError, Local};
 use crate::handshake_limiter::HandshakeLimiter;
 use crate::identity::Identity;
 use crate::limits::Limits;
+use crate::path::check_mtu_max;
 use crate::paths::{PACKET_BYTES_MAX, Paths};
 use crate::quic;
 use crate::rate_limited_log::RateLimitedLog;
 use crate::seeded::Seed;
 use crate::socket_counters::packets_in;
 use crate::train_limits::TrainLimits;
-use crate::{MTU_MIN, TransportConfig, TransportError};
+use crate::{TransportConfig, TransportError};
 pub use credentials::Credentials;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, the socket is full, and such an answer may be
@@ -111,10 +112,7 @@ impl Endpoint {
         (paths, may_fragment, seed): (Paths, bool, Option<Seed>),
         now: Instant,
     ) -> Result<Endpoint, TransportError> {
-        if config.mtu_max < MTU_MIN {
-            let mtu_max = config.mtu_max;
-            return Err(TransportError::MtuMax { mtu_max });
-        }
+        check_mtu_max(config.mtu_max)?;
         let local = Local::of(config);
         let mut credentials = Credentials::new(config.identity.clone(), &local, counters)?;
         if let Some(seed) = seed {
