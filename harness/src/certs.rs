@@ -102,7 +102,12 @@ fn renew(
         let life = set.life(arguments.days);
         let path = set.path(&holder);
         let what = if arguments.new_keys {
+            // Nothing here will have this fingerprint any more.
+            let old = Certificate::read_all(&path).map_err(usage)?[0].key_fingerprint;
             set.replace(&holder, life).map_err(usage)?;
+            note!(
+                "the old key of {holder} works until revoked.txt of every replica has this line: {old}"
+            );
             "key and certificate"
         } else {
             set.renew(&holder, life).map_err(usage)?;

@@ -106,6 +106,9 @@ fn a_set_is_made_completed_added_to_renewed_and_listed() {
     let renewed = certs(&set, &["--renew"]);
     assert_eq!(renewed.code, Some(0), "{}", renewed.stderr);
     assert!(left("replica-1.pem") > 300);
+    let replaced = certs(&set, &["--renew", "--only", "client", "--new-keys"]);
+    assert!(replaced.stderr.contains(&key), "{}", replaced.stderr);
+    assert_ne!(fingerprint(&set, "client.pem", "key_fingerprint"), key);
 }
 
 #[test]
@@ -207,6 +210,24 @@ fn a_running_cluster_takes_in_renewed_added_and_revoked_certificates() {
     for replica in replicas {
         assert_eq!(replica.stop(), Some(0));
     }
+}
+
+#[test]
+fn a_key_is_revoked_although_the_new_certificate_of_the_replica_is_no_good() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let files = Files::make(directory.path(), 1);
+    let set = directory.path().join("certs");
+    let replica = files.start(1, true);
+    assert_eq!(certs(&set, &["--add", "client:alice"]).code, Some(0));
+    let key = fingerprint(&set, "client-alice.pem", "key_fingerprint");
+    std::fs::write(set.join("replica-1.pem"), "nonsense").expect("written");
+    std::fs::write(set.join("revoked.txt"), key).expect("written");
+    kill_process(replica.id(), Signal::HUP).expect("our child");
+    wait_until("alice still gets in", || {
+        client_as(&files, "alice", &["get", "colour"])
+            .stderr
+            .contains("revoked")
+    });
 }
 
 /// The other clients do not notice.

@@ -3,12 +3,13 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::RootCertStore;
 use rustls::crypto::SecureRandom;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::server::ParsedCertificate;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use synod_engine::ids::{ClusterId, ReplicaId};
 
@@ -135,6 +136,24 @@ impl Identity {
             });
         }
         Ok(())
+    }
+
+    /// Fails unless one of its own CAs has signed this certificate, as its peers will demand.
+    pub(crate) fn expect_trusted(&self) -> Result<(), IdentityError> {
+        self.expect_alive()?;
+        let untrusted = |detail: String| IdentityError::Untrusted {
+            certificate: self.inner.certificate_path.clone(),
+            detail,
+        };
+        let provider = crypto::provider(self.cipher, Role::Peer);
+        let verifier = WebPkiClientVerifier::builder_with_provider(self.roots(), provider).build();
+        let verifier = verifier.map_err(|error| untrusted(error.to_string()))?;
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(self.clock.now()));
+        let (own, intermediates) = (&self.inner.chain[0], &self.inner.chain[1..]);
+        let verified = verifier.verify_client_cert(own, intermediates, now);
+        verified
+            .map(drop)
+            .map_err(|error| untrusted(error.to_string()))
     }
 
     /// The remaining validity of this certificate in seconds, or 0 if it has expired.

@@ -40,14 +40,15 @@ pub struct QuicNetwork {
     peers: Vec<(ReplicaId, Address)>,
 }
 
-/// Fails if [`start`] would fail because of the certificates or the address, but starts nothing. This allows a check
+/// Fails if [`start`] would fail because of the certificates, the size of packets or the address, but starts nothing. This allows a check
 /// before work that takes long.
 pub fn check(config: &TransportConfig) -> Result<(), TransportError> {
     let TransportConfig {
         identity, listen, ..
     } = config;
     identity.expect_name(&replica_name(config.cluster, config.replica))?;
-    identity.expect_alive()?;
+    identity.expect_trusted()?;
+    check_mtu_max(config.mtu_max)?;
     let address = *listen;
     socket::expect_free(address).map_err(|source| TransportError::Bind { address, source })
 }

@@ -37,6 +37,13 @@ pub enum IdentityError {
     )]
     Name { certificate: PathBuf, name: String },
     #[error(
+        "the certificate in {certificate} is not accepted by the CA that was given with it ({detail}): use the CA that has signed it"
+    )]
+    Untrusted {
+        certificate: PathBuf,
+        detail: String,
+    },
+    #[error(
         "{path} exists already and is not overwritten: choose another directory, or move it away"
     )]
     Exists { path: PathBuf },
@@ -49,7 +56,7 @@ pub enum IdentityError {
     Make { name: String, detail: String },
     #[error(
         "{path} can be read by others (mode {mode:03o}): chmod 600 {path}; if others may have read it, make a new key \
-         (`synod certs --renew --new-keys`) and revoke the old certificate"
+         (`synod certs --renew --new-keys`) and revoke the old one"
     )]
     KeyOpen { path: PathBuf, mode: u32 },
     #[error(

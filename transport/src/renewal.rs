@@ -37,7 +37,9 @@ impl Renewal {
         let Some(target) = self.0.upgrade() else {
             return Ok(());
         };
-        let renewed = target.renew(identity.with_cipher(target.identity().cipher()));
+        let trusted = identity.expect_trusted().map_err(TransportError::from);
+        let renewed =
+            trusted.and_then(|()| target.renew(identity.with_cipher(target.identity().cipher())));
         match &renewed {
             Ok(()) => target.counters().certificate_renewals.add(1),
             Err(_) => target.counters().certificate_renewals_refused.add(1),

@@ -347,6 +347,8 @@ async fn the_ca_changes_without_a_restart() {
         config.identity = load(ca, of, "client");
         connects(config)
     };
+    let too_early = renewal.renew(load(&old, second.path(), "replica-1"));
+    too_early.expect_err("its peers would refuse it");
     // Both CAs are trusted, then the new certificate is used, then the old CA is not trusted any more.
     renewal
         .renew(load(&both, directory, "replica-1"))

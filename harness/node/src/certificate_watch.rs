@@ -125,7 +125,26 @@ impl Watch {
         match renewed {
             Ok(line) => tracing::info!("{line}"),
             Err(error) => {
-                tracing::warn!("the new certificates are not used, the old ones stay: {error}")
+                tracing::warn!("the new certificates are not used, the old ones stay: {error}");
+                self.take_in_revoked();
+            }
+        }
+    }
+
+    /// A key that was stolen must not stay valid because another file is no good.
+    fn take_in_revoked(&self) {
+        let (Ok(revoked), Some(identity)) =
+            (self.certificates.load_revoked(), self.renewal.identity())
+        else {
+            return;
+        };
+        let count = revoked.len();
+        if *identity.revoked() != revoked {
+            match self.renewal.renew(identity.with_revoked(revoked)) {
+                Ok(()) => tracing::info!("revoked certificates: {count}"),
+                Err(error) => {
+                    tracing::warn!("the list of revoked keys is not used either: {error}")
+                }
             }
         }
     }

@@ -129,11 +129,14 @@ impl Certificates {
     #[doc(hidden)]
     pub fn load(&self) -> anyhow::Result<Identity> {
         let identity = Identity::load(&self.ca, &self.cert, &self.key).map_err(usage)?;
-        let revoked = match (&self.revoked, self.revoked_file()) {
-            (None, path) if !path.exists() => Revoked::default(),
-            (_, path) => Revoked::read(&path).map_err(usage)?,
-        };
-        Ok(identity.with_revoked(revoked))
+        Ok(identity.with_revoked(self.load_revoked()?))
+    }
+
+    pub(crate) fn load_revoked(&self) -> anyhow::Result<Revoked> {
+        match (&self.revoked, self.revoked_file()) {
+            (None, path) if !path.exists() => Ok(Revoked::default()),
+            (_, path) => Revoked::read(&path).map_err(usage),
+        }
     }
 
     #[doc(hidden)]
