@@ -199,5 +199,10 @@ fn read_disk(evidence: &Evidence, replica: &ReplicaEvidence) -> anyhow::Result<(
     let kept = snapshots::read(evidence.machine, id, directory, holes)?;
     let covered = kept.last().map_or(Slot::ZERO, |newest| newest.slot);
     let slots = Slots::read(id, directory, evidence.commit_index, holes, covered)?;
+    anyhow::ensure!(
+        holes || slots.floor <= covered.next(),
+        "it has trimmed the slots below {}, and has no snapshot that stands for them",
+        slots.floor.0
+    );
     Ok((slots, kept))
 }

@@ -168,12 +168,12 @@ fn a_session_that_a_snapshot_lacks_is_found() {
 }
 
 #[test]
-fn without_the_snapshot_that_stands_for_trimmed_slots_nothing_can_be_checked() {
+fn each_replica_needs_a_snapshot_that_stands_for_what_it_has_trimmed() {
     let mut disk = trimmed();
     disk.snapshots.clear();
-    let error = verdict(vec![disk], 6).unwrap_err();
+    let error = verdict(vec![trimmed(), disk], 6).unwrap_err();
     assert!(
-        format!("{error:#}").contains("no replica has a snapshot"),
+        format!("{error:#}").contains("replica 2: it has trimmed the slots below 3"),
         "{error:#}"
     );
 }
