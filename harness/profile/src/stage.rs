@@ -90,6 +90,11 @@ const FUNCTIONS: &[(&str, Stage)] = &[
     ("synod_engine::batch", Stage::Apply),
     ("synod_engine::entry", Stage::Apply),
     ("synod_engine::wire::client::Request::take", Stage::Apply),
+    // The libraries and their TCP, which no stage of ours stands for.
+    ("synod_load::stream", Stage::Other),
+    ("synod_baseline_shell::tcp", Stage::Other),
+    ("raft::", Stage::Other),
+    ("omnipaxos::", Stage::Other),
     ("synod_load", Stage::Load),
     // What carries it.
     ("quinn", Stage::Quic),
@@ -239,6 +244,9 @@ mod tests {
             Stage::Quic
         );
         assert_eq!(of("alloc::string::String::push"), Stage::Other);
+        for baseline in ["openraft::core::run", "synod_load::stream::Frames::fill"] {
+            assert_eq!(of(&format!("tokio::runtime::x;{baseline}")), Stage::Other);
+        }
         assert_eq!(
             of("<ring::aead::Tag as core::convert::AsRef>::as_ref"),
             Stage::Crypto
