@@ -1,5 +1,6 @@
 //! The library's way to one peer: votes as questions with an answer, entries as a pipelined stream.
 
+use std::collections::VecDeque;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,8 @@ use crate::types::{Types, Vote};
 
 /// Requests of one stream without an answer: what raft-rs' inflight window is set to.
 const IN_FLIGHT_MAX: usize = 256;
+/// Their bytes. A link drops what exceeds 16 MiB, and the library then searches for the follower's place one request at a time.
+const IN_FLIGHT_BYTES_MAX: usize = 12 << 20;
 /// A stream on which nothing was answered for so many election timeouts is given up, and the library opens another one. On a cold
 /// link, one request may need seven round trips.
 const SILENCE_TIMEOUTS: u32 = 5;
@@ -54,7 +57,9 @@ struct Appending<S> {
     id: u64,
     requests: Option<S>,
     replies: mpsc::UnboundedReceiver<StreamAppendResult<Types>>,
-    in_flight: usize,
+    /// The length of each request without an answer, and their sum.
+    in_flight: VecDeque<usize>,
+    in_flight_bytes: usize,
 }
 
 type Answer = Result<StreamAppendResult<Types>, RPCError<Types>>;
@@ -117,21 +122,24 @@ where
     /// have ended and all of them are answered: that is no error.
     async fn next(&mut self) -> Option<Answer> {
         loop {
-            if self.requests.is_none() && self.in_flight == 0 {
+            if self.requests.is_none() && self.in_flight.is_empty() {
                 return None;
             }
-            let (sending, waiting) = (self.in_flight < IN_FLIGHT_MAX, self.in_flight > 0);
+            let sending =
+                self.in_flight.len() < IN_FLIGHT_MAX && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX;
+            let waiting = !self.in_flight.is_empty();
             tokio::select! {
                 biased;
                 reply = self.replies.recv(), if waiting => {
-                    self.in_flight -= 1;
+                    self.in_flight_bytes -= self.in_flight.pop_front().unwrap_or(0);
                     return reply.map(Ok);
                 }
                 request = request(&mut self.requests), if sending => match request {
                     Some(request) => {
-                        self.in_flight += 1;
                         let id = self.id;
-                        self.shared.send(self.peer, self.lane, Rpc::Append { id, request });
+                        let bytes = self.shared.send(self.peer, self.lane, Rpc::Append { id, request });
+                        self.in_flight.push_back(bytes);
+                        self.in_flight_bytes += bytes;
                     }
                     None => self.end(),
                 },
@@ -193,7 +201,8 @@ impl NetStreamAppend<Types> for Peer {
             id,
             requests: Some(input),
             replies,
-            in_flight: 0,
+            in_flight: VecDeque::new(),
+            in_flight_bytes: 0,
         };
         let answers = stream::unfold(Some(appending), |appending| async move {
             let mut appending = appending?;

@@ -109,10 +109,13 @@ impl Shared {
         self.last_id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    pub fn send(&self, to: ReplicaId, lane: Lane, rpc: Rpc) {
+    /// Returns the length of the frame.
+    pub fn send(&self, to: ReplicaId, lane: Lane, rpc: Rpc) -> usize {
         let (head, body) = codec::encode(rpc);
+        let bytes = head.len() + body.len();
         self.lock().frames.push((to, lane, head, body));
         self.woken.notify_one();
+        bytes
     }
 
     /// The entry of a slot.
