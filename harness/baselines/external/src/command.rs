@@ -11,11 +11,10 @@ use crate::target::Target;
 /// How long the first attempt may take at most. Well above what a healthy system under full load needs, because a repeated
 /// attempt costs it twice.
 const FIRST_PATIENCE: Duration = Duration::from_secs(2);
-/// The next one knows that something is wrong, and a lost one must not hide when the system serves again. Doubles.
+/// The next one knows that something is wrong, and a lost one must not hide when the system serves again. Doubles with each one that it cuts short.
 const RETRY_PATIENCE: Duration = Duration::from_millis(250);
-/// Between attempts; doubles as well.
+/// Between attempts. If it grew, the tail after a fault would be our pauses.
 const PAUSE: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(160);
 /// Spreads the attempts of many writes over time, so that one of them always comes soon.
 const PHASES: u32 = 16;
 
@@ -88,7 +87,7 @@ impl Command {
             error: None,
         };
         let phase = (self.number % u64::from(PHASES)) as u32;
-        let (mut pause, mut limit) = (PAUSE, patience.first());
+        let mut limit = patience.first();
         loop {
             let attempt = async {
                 match &self.value {
@@ -96,7 +95,9 @@ impl Command {
                     None => target.read(self.key).await,
                 }
             };
-            let error = match timeout(limit, attempt).await {
+            let ended = timeout(limit, attempt).await;
+            let was_cut_short = ended.is_err();
+            let error = match ended {
                 Ok(Ok(())) => return done,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => {
@@ -108,11 +109,11 @@ impl Command {
                 done.error = Some(error);
                 return done;
             }
-            sleep(pause + pause * phase / PHASES).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(PAUSE + PAUSE * phase / PHASES).await;
             limit = match done.retries {
                 0 => patience.second(),
-                _ => (limit * 2).min(FIRST_PATIENCE),
+                _ if was_cut_short => (limit * 2).min(FIRST_PATIENCE),
+                _ => limit,
             };
             done.retries += 1;
         }
@@ -121,7 +122,56 @@ impl Command {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
+
     use super::*;
+    use crate::target::{Cluster, KeySpace};
+    use crate::values::Stamp;
+
+    /// Refuses three attempts at once, and swallows the fourth.
+    #[derive(Default)]
+    struct Failing(RefCell<Vec<Instant>>);
+
+    impl Target for Failing {
+        async fn connect(_: &Cluster, _: u32) -> anyhow::Result<Failing> {
+            Ok(Failing::default())
+        }
+
+        fn key_space(_: &Cluster) -> KeySpace {
+            KeySpace::Unique
+        }
+
+        async fn write(&self, _: u64, _: Bytes) -> anyhow::Result<()> {
+            self.0.borrow_mut().push(Instant::now());
+            let attempts = self.0.borrow().len();
+            match attempts {
+                1..=3 => anyhow::bail!("refused"),
+                4 => std::future::pending().await,
+                _ => Ok(()),
+            }
+        }
+
+        async fn read_back(_: &Cluster, _: &mut impl FnMut(u64, Stamp)) -> anyhow::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refusals_lengthen_neither_the_pauses_nor_the_patience() {
+        let (target, value) = (Rc::new(Failing::default()), Some(Bytes::new()));
+        let command = Command {
+            number: 0,
+            key: 0,
+            start_ns: 0,
+            value,
+        };
+        command
+            .run(Rc::clone(&target), Patience::default(), Duration::MAX)
+            .await;
+        let attempts = target.0.borrow();
+        let gaps = attempts.windows(2).map(|pair| pair[1] - pair[0]);
+        assert!(gaps.eq([PAUSE, PAUSE, PAUSE, RETRY_PATIENCE + PAUSE]));
+    }
 
     #[test]
     fn patience_follows_what_the_system_usually_takes() {

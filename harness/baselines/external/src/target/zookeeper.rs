@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 use anyhow::Context;
 use bytes::Bytes;
@@ -25,8 +26,8 @@ const STATUS_BYTES_MAX: u64 = 16 * 1_024;
 pub struct Zookeeper {
     addresses: String,
     index: u32,
-    client: RefCell<Client>,
-    connecting: Cell<bool>,
+    client: Rc<RefCell<Client>>,
+    connecting: Rc<Cell<bool>>,
 }
 
 impl Target for Zookeeper {
@@ -46,8 +47,8 @@ impl Target for Zookeeper {
         Ok(Zookeeper {
             addresses,
             index: client,
-            client: RefCell::new(connected),
-            connecting: Cell::new(false),
+            client: Rc::new(RefCell::new(connected)),
+            connecting: Rc::default(),
         })
     }
 
@@ -61,7 +62,7 @@ impl Target for Zookeeper {
         match writing.await {
             Ok(_) => Ok(()),
             Err(error @ (Error::SessionExpired | Error::ClientClosed)) => {
-                self.replace().await;
+                self.replace();
                 Err(error.into())
             }
             Err(error) => Err(error.into()),
@@ -93,15 +94,19 @@ impl Target for Zookeeper {
 }
 
 impl Zookeeper {
-    /// A new session instead of an expired one, which the library does not make by itself.
-    async fn replace(&self) {
+    /// A new session instead of an expired one, which the library does not make by itself. That may take longer than the attempt that found out.
+    fn replace(&self) {
         if self.connecting.replace(true) {
             return;
         }
-        if let Ok(client) = Client::connect(&self.addresses).await {
-            self.client.replace(client);
-        }
-        self.connecting.set(false);
+        let (current, connecting) = (Rc::clone(&self.client), Rc::clone(&self.connecting));
+        let addresses = self.addresses.clone();
+        tokio::task::spawn_local(async move {
+            if let Ok(client) = Client::connect(&addresses).await {
+                current.replace(client);
+            }
+            connecting.set(false);
+        });
     }
 }
 
