@@ -10,8 +10,8 @@ use synod_engine::ids::ReplicaId;
 use synod_process::usage::Usage;
 use tokio::time::Instant;
 
-use crate::agent::protocol::{Paused, ReplicaState, Stopped};
-use crate::fleet::{Fleet, all, each};
+use crate::agent::protocol::{ReplicaState, Stopped};
+use crate::fleet::{Fleet, all, all_of, each};
 use crate::folder::{Executable, Folder};
 use crate::host::{Host, complaint};
 use crate::inventory::Inventory;
@@ -172,14 +172,6 @@ impl Placed {
             self.host().name()
         );
         Ok(())
-    }
-
-    /// It stands still for so long.
-    pub async fn pause(&self, executable: &str, lasts: Duration) -> anyhow::Result<Paused> {
-        let (pid, milliseconds) = (self.pid_file(), lasts.as_millis().to_string());
-        let words = [executable, "probe", "pause", "--pid-file", &pid];
-        self.ask(&[&words[..], &["--milliseconds", &milliseconds]].concat())
-            .await
     }
 
     /// What the kernel counts for it.

@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use synod_process::numbers::count;
 
 use crate::cpus::Cpus;
 
@@ -30,8 +29,6 @@ pub enum ProbeCommand {
     End(EndArguments),
     /// Print how a replica of this host is
     Status(StatusArguments),
-    /// Stop a program that was started here with SIGSTOP, and continue it after a while
-    Pause(PauseArguments),
     /// Print what the kernel counts for a program that was started here
     Usage(UsageArguments),
 }
@@ -88,14 +85,6 @@ pub struct GuardArguments {
     pub directory: PathBuf,
     #[arg(last = true, required = true)]
     pub program: Vec<String>,
-}
-
-#[derive(Args)]
-pub struct PauseArguments {
-    #[arg(long, value_name = "FILE")]
-    pub pid_file: PathBuf,
-    #[arg(long, value_name = "MS", value_parser = count::<u64>(1..=60_000))]
-    pub milliseconds: u64,
 }
 
 #[derive(Args)]
