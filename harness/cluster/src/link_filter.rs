@@ -15,7 +15,7 @@ use synod_engine::ids::ReplicaId;
 use crate::fleet::{Fleet, all, each};
 use crate::inventory::Inventory;
 use crate::packet_filter::{Table, apply};
-use crate::replicas::Placed;
+use crate::replicas::{Placed, folders};
 
 /// Of a lossy link, in millionths.
 pub const LOSS_PPM: u32 = 100_000;
@@ -34,10 +34,29 @@ pub enum Dropped {
 }
 
 pub struct Filter {
-    /// One for each host.
+    /// One for each host with a replica.
     tables: Vec<Table>,
-    /// Where each replica listens, and which table is that of its host.
-    replicas: BTreeMap<ReplicaId, (SocketAddr, usize)>,
+    replicas: BTreeMap<ReplicaId, Ends>,
+}
+
+/// The address of a replica in the packets that other hosts get, and in those that its own host gets. They differ behind a NAT.
+#[derive(Clone, Copy)]
+struct Ends {
+    outside: SocketAddr,
+    inside: SocketAddr,
+}
+
+impl Ends {
+    fn new(address: SocketAddr, listen: SocketAddr) -> Ends {
+        Ends {
+            outside: address,
+            inside: if listen.ip().is_unspecified() {
+                address
+            } else {
+                listen
+            },
+        }
+    }
 }
 
 impl Filter {
@@ -49,7 +68,7 @@ impl Filter {
         }
     }
 
-    /// Makes a table on every host that goes with the fleet.
+    /// Makes a table on the host of every replica, which goes with the fleet.
     pub async fn make(
         fleet: &Fleet,
         inventory: &Inventory,
@@ -57,21 +76,18 @@ impl Filter {
         run: &str,
     ) -> anyhow::Result<Filter> {
         let mut filter = Filter::none();
-        let mut index_of = BTreeMap::new();
-        for (host_index, host) in fleet.connected() {
+        for folder in folders(placed) {
             let table = Table {
-                host,
+                host: folder.host,
                 name: format!("{}{run}", table_prefix(inventory)),
             };
             fleet.begin_table(&table);
-            index_of.insert(host_index, filter.tables.len());
             filter.tables.push(table);
         }
-        for replica in placed {
-            let index = index_of.get(&replica.host_index);
-            let index = *index.context("a replica's host is connected")?;
-            filter.replicas.insert(replica.id, (replica.address, index));
-        }
+        let ends = placed
+            .iter()
+            .map(|replica| (replica.id, Ends::new(replica.address, replica.listen())));
+        filter.replicas.extend(ends);
         let made = each(filter.tables.clone(), |table| async move {
             table.make(whole(&table.name)).await
         });
@@ -89,27 +105,25 @@ impl Filter {
 
     /// From now on packets of exactly these links are dropped. The kernels undo that after `max`.
     pub async fn apply(&self, links: &[(LinkId, Dropped)], max: Duration) -> anyhow::Result<()> {
-        let mut orders: BTreeMap<usize, String> = (0..self.tables.len())
-            .map(|index| (index, flush(&self.tables[index].name)))
-            .collect();
-        for (index, order) in self.orders(links, max)? {
-            orders.entry(index).or_default().push_str(&order);
-        }
-        let orders = orders.into_iter();
-        let orders = orders.map(|(index, order)| (self.tables[index].clone(), order));
-        let done = each(orders.collect(), |(table, order)| async move {
-            apply(&table.host, &order).await
+        let Some(first) = self.tables.first() else {
+            return Ok(());
+        };
+        // All hosts are told the same, because two of them may be one machine with one table.
+        let order = flush(&first.name) + &self.elements(&first.name, links, max)?;
+        let done = each(self.tables.clone(), |table| {
+            let order = order.clone();
+            async move { apply(&table.host, &order).await }
         });
         all(done.await).map(|_| ())
     }
 
-    /// What each host is told, by the index of its table.
-    fn orders(
+    fn elements(
         &self,
+        table: &str,
         links: &[(LinkId, Dropped)],
         max: Duration,
-    ) -> anyhow::Result<BTreeMap<usize, String>> {
-        let mut orders = BTreeMap::new();
+    ) -> anyhow::Result<String> {
+        let mut order = String::new();
         for ((from, to), dropped) in links {
             let set = match dropped {
                 Dropped::All => "cut",
@@ -119,12 +133,10 @@ impl Filter {
                 let found = self.replicas.get(id).copied();
                 found.with_context(|| format!("there is no replica {}", id.0))
             };
-            let ((from, _), (to, index)) = (of(from)?, of(to)?);
-            let table = &self.tables[index].name;
-            let order: &mut String = orders.entry(index).or_default();
+            let (from, to) = (of(from)?.outside, of(to)?.inside);
             writeln!(order, "{}", element(table, set, from, to, max)?)?;
         }
-        Ok(orders)
+        Ok(order)
     }
 }
 
@@ -212,6 +224,25 @@ mod tests {
             "add element inet t lossy6 { fd00::1 . 7400 . fd00::1 . 7400 timeout 4500ms }"
         );
         assert!(element("t", "cut", a, six, max).is_err());
+    }
+
+    #[test]
+    fn behind_a_nat_a_link_ends_at_the_address_that_the_host_has() {
+        let ends = |address: &str, listen: &str| {
+            Ends::new(address.parse().unwrap(), listen.parse().unwrap())
+        };
+        let [one, two] = [1, 2].map(ReplicaId);
+        let mut filter = Filter::none();
+        filter
+            .replicas
+            .insert(one, ends("192.0.2.1:1", "0.0.0.0:1"));
+        filter
+            .replicas
+            .insert(two, ends("192.0.2.2:2", "10.0.0.2:2"));
+        let links = [((one, two), Dropped::All), ((two, one), Dropped::All)];
+        let order = filter.elements("t", &links, Duration::ZERO).unwrap();
+        assert!(order.contains("192.0.2.1 . 1 . 10.0.0.2 . 2"), "{order}");
+        assert!(order.contains("192.0.2.2 . 2 . 192.0.2.1 . 1"), "{order}");
     }
 
     #[test]
