@@ -433,6 +433,31 @@ fn started(bed: &Bed, arguments: &[&str]) -> Child {
         .expect("the binary starts")
 }
 
+#[test]
+#[ignore = "needs root"]
+fn a_cluster_is_taken_down_on_a_disk_without_a_free_block() {
+    let directory = crate::common::directory();
+    let (data, inventory) = (
+        directory.path().join("data"),
+        directory.path().join("lab.toml"),
+    );
+    std::fs::create_dir(&data).expect("made");
+    let _small = Small::mount(&data);
+    std::fs::create_dir(data.join("synod-lab")).expect("made");
+    std::fs::write(data.join("synod-lab/log"), vec![1; 4 << 20]).expect_err("it fills the disk");
+    let host = "[[host]]\nname = \"a\"\naddress = \"127.0.0.2\"\nconnection = \"local\"\nroles = [\"replica\"]";
+    std::fs::write(&inventory, format!("{host}\ndata = \"{}\"\n", text(&data))).expect("written");
+    let down = crate::common::run(&[
+        "cluster",
+        "--inventory",
+        text(&inventory),
+        "down",
+        "--force",
+    ]);
+    assert_eq!(down.code, Some(0), "{}", down.stderr);
+    assert_eq!(data.read_dir().expect("a folder").count(), 0);
+}
+
 /// A file system that is too small for anything.
 struct Small(PathBuf);
 

@@ -175,6 +175,27 @@ fn hosts_are_changed_whatever_became_of_them() {
 
     let stranger = r#"{"purpose":"cluster 2f","who":"you"}"#;
     std::fs::write(folder.join("owner"), stranger).expect("written");
+    for command in [
+        &["kill", "b"][..],
+        &["restart", "b"],
+        &["logs"],
+        &["status"],
+    ] {
+        let refused = lab.cluster(command);
+        assert!(
+            refused.complaint().contains("cluster 2f of you"),
+            "{command:?}"
+        );
+    }
     lab.done(&["remove", "b"]);
     assert!(lab.has_files("b"), "it is somebody else's by now");
+
+    lab.write(&["c"]);
+    let unfinished = lab.cluster(&["down"]);
+    assert!(unfinished.complaint().contains("replica 4 is on host d"));
+    lab.write(&["c", "d"]);
+    lab.done(&["down"]);
+    assert!(!lab.has_files("c") && !lab.has_files("d"));
+    lab.write(&["b"]);
+    lab.done(&["down", "--force"]);
 }

@@ -158,8 +158,8 @@ interrupted while the replica catches up, repeat it.";
 
 const REMOVE_NOTES: &str = "\
 The cluster goes on working, and a leader hands over first. A replica is only removed if enough of the others are connected. Of a\n\
-host that cannot be reached only the votes go; `synod cluster down` cleans it up when it is back. Remove its table from the\n\
-inventory when this is done.";
+host that cannot be reached only the votes go; `synod cluster down` cleans it up when it is back, as long as the inventory lists it.\n\
+Remove the table of any other host when this is done.";
 
 const CLUSTER_EXAMPLES: &str = "\
 An inventory, cluster.toml:\n\

@@ -12,7 +12,7 @@ use crate::fleet::{all, all_of, each};
 use crate::folder::{Executable, Folder};
 use crate::host::complaint;
 use crate::inventory::Inventory;
-use crate::replicas::{folder_name, placed};
+use crate::replicas::{all_ours, folder_name};
 use crate::server::Server;
 use crate::state::State;
 use crate::{not_up, replica_hosts, with, with_reached};
@@ -23,16 +23,14 @@ pub async fn logs(
     host: Option<&str>,
     lines: u32,
 ) -> anyhow::Result<()> {
-    if state.read()?.is_none() {
-        return Err(not_up(inventory));
-    }
+    let started = state.read()?.ok_or_else(|| not_up(inventory))?;
     let wanted = match host {
         Some(name) => vec![inventory.host(name)?],
         None => replica_hosts(inventory),
     };
     with(inventory, &wanted, async |fleet| {
         let lines = lines.to_string();
-        for replica in placed(fleet, inventory, &folder_name(inventory))? {
+        for replica in all_ours(fleet, inventory, &started.cluster).await? {
             let log = replica.folder.file(&format!("{}.log", replica.name()));
             let text = replica
                 .host()
@@ -54,9 +52,7 @@ pub async fn run(
     out: &Path,
     wal: bool,
 ) -> anyhow::Result<()> {
-    if state.read()?.is_none() {
-        return Err(not_up(inventory));
-    }
+    let started = state.read()?.ok_or_else(|| not_up(inventory))?;
     std::fs::create_dir(out).map_err(|error| {
         let out = out.display();
         usage(format!(
@@ -74,9 +70,13 @@ pub async fn run(
                     .with_context(|| format!("{}: cannot be made", to.display()))?;
                 folders.push((Folder::of(&host, &folder_name(inventory))?, to));
             }
-            let fetched = each(folders, |(folder, to)| async move {
-                fetch(&folder, &to, wal).await?;
-                describe_host(&folder, &to).await
+            let fetched = each(folders, |(folder, to)| {
+                let cluster = started.cluster.clone();
+                async move {
+                    folder.expect_ours(&cluster).await?;
+                    fetch(&folder, &to, wal).await?;
+                    describe_host(&folder, &to).await
+                }
             });
             if let Err(error) = all(fetched.await) {
                 errors.push(error);

@@ -12,7 +12,7 @@ use crate::folder::{Executable, Folder};
 use crate::inventory::Inventory;
 use crate::owner::{Found, whoami};
 use crate::replicas::folder_name;
-use crate::state::State;
+use crate::state::{Started, State};
 use crate::{all_hosts, link_filter as filter, network, packet_filter, with_reached};
 
 /// What goes from one host.
@@ -26,7 +26,12 @@ struct Going {
 
 /// Works without a state as well, so that whatever was left by whatever accident goes.
 pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::Result<()> {
-    let cluster = state.read()?.map(|started| started.cluster);
+    let started = state.read()?;
+    let unlisted = started
+        .as_ref()
+        .filter(|_| !force)
+        .and_then(|started| unlisted(started, inventory));
+    let cluster = started.map(|started| started.cluster);
     with_reached(
         inventory,
         &all_hosts(inventory),
@@ -68,6 +73,9 @@ pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::
                 let remedy = "the rest is down; correct this and repeat `synod cluster down`";
                 return Err(all_of(errors).context(remedy));
             }
+            if let Some(error) = unlisted {
+                return Err(error);
+            }
             state.remove()?;
             say!(
                 "nothing of cluster `{}` is left on {}",
@@ -79,6 +87,16 @@ pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::
     .await
 }
 
+/// Why the cluster must not be forgotten yet, if one of its replicas is on a host that the inventory no longer has.
+fn unlisted(started: &Started, inventory: &Inventory) -> Option<anyhow::Error> {
+    let mut hosts = started.hosts.iter();
+    let (id, host) = hosts.find(|(_, host)| inventory.host(host).is_err())?;
+    Some(usage(format!(
+        "the rest is down, but replica {id} is on host {host}, which the inventory does not list: add it and repeat \
+         `synod cluster down`, or forget it with --force"
+    )))
+}
+
 async fn look(folder: Folder, who: &str) -> anyhow::Result<Going> {
     let found = folder.find().await?;
     let mut left_over = folder.left_over().await?;
@@ -88,7 +106,15 @@ async fn look(folder: Folder, who: &str) -> anyhow::Result<Going> {
             note!("host {host}: {path} belongs to a command that is still running, and stays");
             false
         }
-        Some(owner) => owner.who == who,
+        Some(owner) if owner.who == who => true,
+        Some(_) => {
+            note!(
+                "host {}: {}, and stays",
+                folder.host.name(),
+                left.describe()
+            );
+            false
+        }
         None => false,
     });
     Ok(Going {

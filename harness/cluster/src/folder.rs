@@ -163,6 +163,19 @@ impl Folder {
         Ok((!found.is_empty()).then(|| found.swap_remove(0)))
     }
 
+    /// Fails unless it is still that of `cluster`. The host may have been cleared since, and somebody else may use the name.
+    pub async fn expect_ours(&self, cluster: &str) -> anyhow::Result<()> {
+        let why = match self.find().await? {
+            Some(found) if found.is_ours(&self.host.who, Some(cluster)) => return Ok(()),
+            Some(found) => found.describe(),
+            None => format!("{} is gone", self.path),
+        };
+        anyhow::bail!(
+            "host {}: {why}, so this cluster has nothing there",
+            self.host.name()
+        )
+    }
+
     /// What commands that were killed left on the host beside it.
     pub async fn left_over(&self) -> anyhow::Result<Vec<Found>> {
         const SCRIPT: &str = "\
@@ -212,7 +225,8 @@ impl Folder {
     pub async fn remove(&self, executable: &Executable) -> anyhow::Result<()> {
         const MAKE: &str = "\
             if ! fits \"$0\"; then echo \"$0 can be written by everybody there: make it sticky (chmod +t) or its owner's (chmod o-w) first\" >&2; exit 1; fi; \
-            umask 077; fresh=$(mktemp -d \"$0/synod-down-XXXXXXXX\") && printf '%s\\n' \"$1\" > \"$fresh/owner\" && printf '%s\\n' \"$fresh\"";
+            umask 077; fresh=$(mktemp -d \"$0/synod-down-XXXXXXXX\") || exit 0; \
+            if printf '%s\\n' \"$1\" > \"$fresh/owner\"; then printf '%s\\n' \"$fresh\"; else rm -f \"$fresh/owner\"; rmdir \"$fresh\"; fi";
         const REMOVE: &str = "rm -f \"$0/synod\" \"$0/owner\" && rmdir \"$0\"";
         let owner = Owner::new("down", &self.host.who).line()?;
         let data = self.sibling("");
@@ -222,6 +236,9 @@ impl Folder {
             let script = format!("{FITS}{MAKE}");
             let fresh = self.host.script(&script, &[place, &owner]).await?;
             let fresh = fresh.trim_end();
+            if fresh.is_empty() {
+                continue;
+            }
             let program = format!("{fresh}/synod");
             let brought = self.host.put(&executable.path, &program, "700").await;
             let removed = match &brought {
@@ -234,7 +251,10 @@ impl Folder {
                 Err(error) => refusal = refusal.or(Some(error)),
             }
         }
-        Err(refusal.context("there are two places")?)
+        Err(refusal.unwrap_or_else(|| {
+            let host = self.host.name();
+            anyhow::anyhow!("host {host}: neither {data} nor /tmp has room for the program that ends the replicas")
+        }))
     }
 
     async fn remove_with(&self, remover: Remover<'_>) -> anyhow::Result<()> {

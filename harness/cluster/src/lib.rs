@@ -45,6 +45,11 @@ use inventory::Inventory;
 use members::Change;
 use state::State;
 
+/// Why something stays on hosts that was to be removed.
+#[derive(Debug, thiserror::Error)]
+#[error("not everything was removed: {0}")]
+pub struct LeftOver(pub String);
+
 pub fn run(arguments: &ClusterArguments) -> anyhow::Result<()> {
     let mut inventory = Inventory::read(&arguments.inventory)?;
     let state = State::place(&inventory, arguments.state.as_deref());
@@ -125,9 +130,9 @@ pub async fn with_reached<T>(
         return done;
     }
     let left: Vec<String> = left.iter().map(describe).collect();
-    let left = format!("not everything was removed: {}", left.join("; "));
+    let left = LeftOver(left.join("; "));
     match done {
-        Ok(_) => Err(anyhow::anyhow!(left)),
+        Ok(_) => Err(left.into()),
         Err(error) => Err(error.context(left)),
     }
 }

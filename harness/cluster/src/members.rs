@@ -15,9 +15,10 @@ use crate::folder::{Executable, Folder};
 use crate::host::complaint;
 use crate::install::{Installation, put_client_file};
 use crate::inventory::{Inventory, ReplicaPlace};
-use crate::replicas::{Placed, folder_name, folders, placed};
+use crate::packet_filter::heal_host;
+use crate::replicas::{Placed, folder_name, folders, only_ours, placed};
 use crate::state::{Started, State};
-use crate::{not_up, with_reached};
+use crate::{network, not_up, with_reached};
 
 /// `synod admin` is asked again after this time, so that no command takes long on its host.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -57,8 +58,16 @@ impl Change<'_> {
             inventory.replicas.push(place);
         }
         // One of the others may be dead, and about to be replaced.
-        with_reached(&inventory, &known, async |fleet, errors| {
+        with_reached(&inventory, &known, async |fleet, mut errors| {
             let replicas = placed(fleet, &inventory, &folder_name(&inventory))?;
+            // A host that has no replica yet has no folder.
+            let has_folder = |it: &Placed| {
+                self.inventory
+                    .hosts_with_replicas()
+                    .contains(&it.host_index)
+            };
+            let (old, new): (Vec<_>, Vec<_>) = replicas.into_iter().partition(has_folder);
+            let replicas = [only_ours(old, &started.cluster, &mut errors).await, new].concat();
             let Some(replica) = replicas.iter().find(|replica| replica.id.0 == id) else {
                 return Err(crate::fleet::all_of(errors));
             };
@@ -160,11 +169,12 @@ impl Change<'_> {
             )));
         }
         let wanted = self.inventory.hosts_with_replicas();
-        with_reached(self.inventory, &wanted, async |fleet, errors| {
+        with_reached(self.inventory, &wanted, async |fleet, mut errors| {
             let replicas = placed(fleet, self.inventory, &folder_name(self.inventory))?;
             let (gone, stay): (Vec<_>, Vec<_>) = replicas
                 .into_iter()
                 .partition(|replica| replica.host_index == index);
+            let stay = only_ours(stay, &started.cluster, &mut errors).await;
             let executable = Arc::new(Executable::own()?);
             let Some(asked) = stay.first() else {
                 return Err(crate::fleet::all_of(errors));
@@ -187,7 +197,10 @@ impl Change<'_> {
             }
             tell_hosts(&stay, &started).await?;
             match gone.first() {
-                Some(first) => clean_up(&gone, &first.folder, &started, &executable).await,
+                Some(first) => {
+                    let table = network::table(self.inventory);
+                    clean_up(&gone, &first.folder, &table, &started, &executable).await
+                }
                 None => {
                     note!("host {host} cannot be reached; when it is back, `synod cluster down` removes what it has");
                     Ok(())
@@ -284,6 +297,7 @@ async fn tell_hosts(replicas: &[Placed], started: &Started) -> anyhow::Result<()
 async fn clean_up(
     gone: &[Placed],
     folder: &Folder,
+    table: &str,
     started: &Started,
     executable: &Executable,
 ) -> anyhow::Result<()> {
@@ -306,5 +320,7 @@ async fn clean_up(
             tokio::time::sleep(POLL).await;
         }
     }
+    // Once it has left the inventory, nothing else would end a partition there.
+    heal_host(&folder.host, table).await?;
     folder.remove(executable).await
 }

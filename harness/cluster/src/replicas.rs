@@ -53,6 +53,42 @@ pub fn placed(fleet: &Fleet, inventory: &Inventory, folder: &str) -> anyhow::Res
     Ok(placed)
 }
 
+/// Those of `placed` whose folders are still of this cluster. `errors` gets the reason for each other host, where nothing may be run.
+pub(crate) async fn only_ours(
+    mut placed: Vec<Placed>,
+    cluster: &str,
+    errors: &mut Vec<anyhow::Error>,
+) -> Vec<Placed> {
+    let looked = each(folders(&placed), |folder| {
+        let cluster = cluster.to_owned();
+        async move { (folder.expect_ours(&cluster).await, folder) }
+    });
+    for (verdict, folder) in looked.await {
+        if let Err(error) = verdict {
+            placed.retain(|replica| !Arc::ptr_eq(replica.host(), &folder.host));
+            errors.push(error);
+        }
+    }
+    placed
+}
+
+/// The replicas of the connected hosts, for a command that needs all of them.
+pub(crate) async fn all_ours(
+    fleet: &Fleet,
+    inventory: &Inventory,
+    cluster: &str,
+) -> anyhow::Result<Vec<Placed>> {
+    let (placed, mut errors) = (
+        placed(fleet, inventory, &folder_name(inventory))?,
+        Vec::new(),
+    );
+    let placed = only_ours(placed, cluster, &mut errors).await;
+    match errors.is_empty() {
+        true => Ok(placed),
+        false => Err(all_of(errors)),
+    }
+}
+
 /// Copies PEM files to a host's folder: the authority's, and those of `names`.
 pub async fn copy_certificates(
     folder: &Folder,

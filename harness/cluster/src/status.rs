@@ -12,7 +12,7 @@ use synod_process::table::Table;
 use crate::agent::protocol::ReplicaState;
 use crate::folder::Executable;
 use crate::inventory::Inventory;
-use crate::replicas::{Placed, folder_name, install_everywhere, leader, placed, states};
+use crate::replicas::{Placed, folder_name, install_everywhere, leader, only_ours, placed, states};
 use crate::state::State;
 use crate::{not_up, replica_hosts, with_reached};
 
@@ -20,8 +20,9 @@ pub async fn run(inventory: &Inventory, state: &State, json: bool) -> anyhow::Re
     let Some(started) = state.read()? else {
         return Err(not_up(inventory));
     };
-    with_reached(inventory, &replica_hosts(inventory), async |fleet, errors| {
+    with_reached(inventory, &replica_hosts(inventory), async |fleet, mut errors| {
         let replicas = placed(fleet, inventory, &folder_name(inventory))?;
+        let replicas = only_ours(replicas, &started.cluster, &mut errors).await;
         let executable = Arc::new(Executable::own()?);
         install_everywhere(&replicas, &executable).await;
         let states = states(&replicas, &executable).await;

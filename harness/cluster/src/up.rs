@@ -14,7 +14,7 @@ use crate::fleet::{Fleet, all, each};
 use crate::folder::{Executable, Folder};
 use crate::install::Installation;
 use crate::inventory::{Inventory, LEADER};
-use crate::replicas::{Placed, folder_name, install_everywhere, placed, wait_for_leader};
+use crate::replicas::{Placed, all_ours, folder_name, install_everywhere, placed, wait_for_leader};
 use crate::state::{Started, State, replica_table};
 use crate::{not_up, replica_hosts, with};
 
@@ -104,16 +104,14 @@ async fn bring_up(
 }
 
 pub async fn kill(inventory: &Inventory, state: &State, host: &str) -> anyhow::Result<()> {
-    if state.read()?.is_none() {
-        return Err(not_up(inventory));
-    }
+    let started = state.read()?.ok_or_else(|| not_up(inventory))?;
     let wanted = match host {
         LEADER => replica_hosts(inventory),
         name => vec![inventory.host(name)?],
     };
     with(inventory, &wanted, async |fleet| {
         let executable = Arc::new(Executable::own()?);
-        let all_replicas = placed(fleet, inventory, &folder_name(inventory))?;
+        let all_replicas = all_ours(fleet, inventory, &started.cluster).await?;
         install_everywhere(&all_replicas, &executable).await;
         let host_index = match host {
             LEADER => {
@@ -148,13 +146,11 @@ pub async fn kill(inventory: &Inventory, state: &State, host: &str) -> anyhow::R
 }
 
 pub async fn restart(inventory: &Inventory, state: &State, host: &str) -> anyhow::Result<()> {
-    if state.read()?.is_none() {
-        return Err(not_up(inventory));
-    }
+    let started = state.read()?.ok_or_else(|| not_up(inventory))?;
     let wanted = vec![inventory.host(host)?];
     with(inventory, &wanted, async |fleet| {
         let executable = Executable::own()?;
-        let here = placed(fleet, inventory, &folder_name(inventory))?;
+        let here = all_ours(fleet, inventory, &started.cluster).await?;
         anyhow::ensure!(!here.is_empty(), "host {host} has no replica");
         for replica in &here {
             let path = replica.folder.install(&executable).await?;

@@ -7,7 +7,7 @@
 use anyhow::Context;
 use synod_cluster::fleet::Fleet;
 use synod_cluster::inventory::Inventory;
-use synod_cluster::with;
+use synod_cluster::{LeftOver, with};
 use synod_process::interrupt::{self, Interrupted, unless_interrupted};
 use tokio::task::LocalSet;
 
@@ -65,8 +65,24 @@ pub fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Res
 }
 
 fn stopped(error: anyhow::Error) -> anyhow::Error {
-    match error.downcast_ref::<Interrupted>() {
-        Some(Interrupted(word)) => Stopped(word).into(),
-        None => error,
+    let Some(Interrupted(word)) = error.downcast_ref::<Interrupted>() else {
+        return error;
+    };
+    let stopped = anyhow::Error::from(Stopped(word));
+    match error.downcast::<LeftOver>() {
+        Ok(left_over) => stopped.context(left_over),
+        Err(_) => stopped,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interruption_does_not_hide_what_is_left_on_hosts() {
+        let left_over = LeftOver("host a".to_owned());
+        let error = stopped(anyhow::Error::from(Interrupted("interrupted")).context(left_over));
+        assert!(error.is::<Stopped>() && format!("{error:#}").contains("host a"));
     }
 }
