@@ -13,7 +13,7 @@ impl Experiment {
     /// `None` is the loopback interface, or that of other machines.
     pub fn network(&self) -> anyhow::Result<Option<Network>> {
         if self.inventory.is_some() {
-            return Ok(None);
+            return self.expect_plain_network().map(|()| None);
         }
         let impairs = self.impairs_links();
         if let Some((request, why)) = impairs.as_ref().zip(self.obstacle_of_links()) {
@@ -35,6 +35,19 @@ impl Experiment {
         let loss = Percent::try_from(loss)
             .map_err(|why| usage(format!("{}: {why}", self.loss_setting(loss))))?;
         Ok(Some(network.losing(loss)))
+    }
+
+    /// Other machines have the network that they have.
+    fn expect_plain_network(&self) -> anyhow::Result<()> {
+        let is_plain = |name: &&String| [LOOPBACK, ETHERNET].contains(&name.as_str());
+        let network = self.network.iter().find(|name| !is_plain(name));
+        let network = network.map(|name| format!("network = \"{name}\""));
+        match network.or(self.loss_percent.map(|loss| self.loss_setting(loss))) {
+            Some(setting) => Err(usage(format!(
+                "{setting}: a network is emulated on one machine only; leave out this or --inventory"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Whether the processes need hosts of their own: then [`privileges::gain`] comes first.
@@ -73,6 +86,25 @@ impl Experiment {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn delays_and_losses_are_not_dropped_in_silence_on_other_machines() {
+        let is_refused = |(network, loss_percent): (&str, _)| {
+            let experiment = Experiment {
+                inventory: Some("hosts.toml".into()),
+                network: Some(network.to_owned()),
+                loss_percent,
+                ..Experiment::default()
+            };
+            experiment.network().is_err()
+        };
+        let asked = [
+            ("loopback", None),
+            ("5-region", None),
+            ("ethernet", Some(1.0)),
+        ];
+        assert_eq!(asked.map(is_refused), [false, true, true]);
+    }
     use crate::experiment::{RequestedFault, WrittenIn};
 
     fn on(network: Option<&str>, loss_percent: Option<f64>, fault: Option<&str>) -> Experiment {
