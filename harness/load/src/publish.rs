@@ -13,6 +13,7 @@ use synod_records::{file, names};
 use crate::client_loop::ClientEnd;
 use crate::percentiles::INTERVAL_MS;
 use crate::recorder::{INTERVALS_PER_SECOND, Recorder, SECONDS_PER_MINUTE};
+use crate::workload::FILLING_TAG;
 
 /// `latency.hlog` and `timeline.csv` of a window that began at `start_s`, in seconds since 1970.
 pub fn write_files(out: &Path, recorder: &Recorder, start_s: u64) -> anyhow::Result<()> {
@@ -53,6 +54,8 @@ pub fn result(recorder: &Recorder, client_cpu_us: u64, ends: Vec<ClientEnd>) -> 
     for (name, value) in ends.iter().flat_map(|end| &end.counters) {
         *client_counters.entry((*name).to_owned()).or_insert(0) += value;
     }
+    // Who has filled the store beforehand follows no schedule.
+    let measured = ends.iter().filter(|end| end.account.tag != FILLING_TAG);
     LoadResult {
         acknowledged: recorder.count(),
         acknowledged_total,
@@ -65,8 +68,8 @@ pub fn result(recorder: &Recorder, client_cpu_us: u64, ends: Vec<ClientEnd>) -> 
         }),
         longest_gap_ms: recorder.longest_gap_ns() as f64 / 1e6,
         client_cpu_us,
-        backlog_max: ends.iter().map(|end| end.backlog_max).sum(),
-        offer: offer(ends.iter().map(offer_of)),
+        backlog_max: ends.iter().map(|end| end.backlog_max).max().unwrap_or(0),
+        offer: offer(measured.map(offer_of)),
         surge: surge(recorder),
         timeline: summary(recorder.intervals()),
         minutes: minutes(recorder),
@@ -92,7 +95,7 @@ fn offer_of(end: &ClientEnd) -> Option<Offer> {
     })
 }
 
-/// The sum; `None` if somebody kept no such offered.
+/// The sum; `None` if one of them was no open loop.
 pub fn offer(mut parts: impl Iterator<Item = Option<Offer>>) -> Option<Offer> {
     let none = Offer {
         offered: 0,

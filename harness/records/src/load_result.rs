@@ -63,7 +63,7 @@ pub struct LoadResult {
     /// Commands that were submitted and had no reply by the deadline.
     pub failed: u64,
     pub latency_us: Latency,
-    /// Of the reads of a mix alone, and of its writes; absent if several machines played the clients.
+    /// Of the reads of a mix alone, and of its writes; absent if several processes played the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kinds: Option<KindLatencies>,
     pub longest_gap_ms: f64,

@@ -82,7 +82,7 @@ pub struct RunResult {
     pub throughput_per_s: f64,
     /// Latency of the commands that started in the measured window; in an open loop from their intended start.
     pub latency_us: Latency,
-    /// The same of reads and of writes alone, if there was a `mix`.
+    /// The same of reads and of writes alone, if there was a `mix` and one process played all clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kinds: Option<KindLatencies>,
     /// Commands that were acknowledged in the measured window.

@@ -75,7 +75,11 @@ pub fn merge(parts: &[(LoadResult, PartFiles)], results: &Path) -> anyhow::Resul
         submitted_total: sum(|part| part.submitted_total),
         failed: sum(|part| part.failed),
         latency_us: publish::latency(recorder.merged()),
-        kinds: None,
+        // Their histograms are not among the files.
+        kinds: results()
+            .next()
+            .and_then(|only| only.kinds)
+            .filter(|_| parts.len() == 1),
         longest_gap_ms: longest_gap_ns(results()) as f64 / 1e6,
         client_cpu_us: sum(|part| part.client_cpu_us),
         backlog_max: results().map(|part| part.backlog_max).max().unwrap_or(0),
