@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use synod_engine::ids::ReplicaId;
 use synod_load::redis::look::look;
-use synod_node::choices::{Acknowledgement, MachineChoice};
+use synod_node::choices::{Acknowledgement, Consistency, MachineChoice};
 use synod_node::client_failure::failed;
 use synod_node::client_file::ClientFile;
 use synod_node::leadership::with_added_members;
@@ -190,6 +190,14 @@ impl Found {
             )));
         }
         let (target, reads) = (&plan.target, plan.mix.is_some());
+        let chooses = plan
+            .mix
+            .is_some_and(|mix| mix.consistency != Consistency::Quorum);
+        if chooses && self.subject.system == System::Redis {
+            return Err(usage(format!(
+                "--consistency: {target} reads in its own way; leave out this flag"
+            )));
+        }
         let system = match &self.clients {
             Clients::Own {
                 machine: MachineChoice::Log,

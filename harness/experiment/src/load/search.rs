@@ -118,6 +118,11 @@ impl Searcher<'_> {
             .retain(|problem| !problem.starts_with("the rate was not held"));
         result.ok = result.problems.is_empty();
         file::write(&folder.join(names::RESULT), &result)?;
+        anyhow::ensure!(
+            result.lost == 0,
+            "step {number}: {}",
+            result.problems.join("; ")
+        );
         let in_time = match rate_per_s {
             Some(rate) => Some(self.in_time(&folder, rate * u64::from(plan.seconds))?),
             None => {
