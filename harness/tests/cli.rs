@@ -27,6 +27,7 @@ mod generator;
 mod histories;
 mod hosts;
 mod load;
+mod local_hosts;
 mod low_limits;
 mod machines_change;
 mod members;

@@ -326,6 +326,8 @@ impl<'a> Cluster<'a> {
     pub async fn terminate(&mut self, id: ReplicaId) -> anyhow::Result<()> {
         self.up.borrow_mut().remove(&id);
         match self.member(id)?.terminate().await? {
+            // Other servers tell of the signal in their exit code.
+            Some(_) if matches!(self.software, Software::Servers(_)) => Ok(()),
             None => Ok(()),
             Some(why) => anyhow::bail!("replica {} did not end after SIGTERM: {why}", id.0),
         }
@@ -370,8 +372,10 @@ impl<'a> Cluster<'a> {
         if self.site.hosts.is_none() {
             return Ok(());
         }
-        self.signal(&self.ids(), Signal::KILL).await?;
-        self.fetch(progress).await
+        // A host that has died must not keep the disks of the others from us.
+        let killed = self.signal(&self.ids(), Signal::KILL).await;
+        self.fetch(progress).await?;
+        killed.map(drop)
     }
 
     /// Where a person finds the data of each member.

@@ -28,7 +28,7 @@ use crate::layout::Layout;
 use crate::links::{Links, RoutedLinks};
 use crate::loop_disks::Disks;
 use crate::power::PowerDisks;
-use crate::supervisor::{supervise, supervise_on_hosts};
+use crate::supervisor::{Stopped, supervise, supervise_on_hosts};
 
 pub struct Deployment<'a> {
     pub plan: &'a Plan,
@@ -37,6 +37,11 @@ pub struct Deployment<'a> {
     pub clients_inside: bool,
     pub progress: &'a Arc<Progress>,
 }
+
+/// The hosts could not be reached or prepared, which says nothing about the system that was to run there.
+#[derive(Debug, thiserror::Error)]
+#[error("nothing was started")]
+pub struct NotBegun;
 
 /// What was done with a cluster that is gone again.
 pub struct Deployed<T> {
@@ -155,10 +160,12 @@ impl<'a> Deployment<'a> {
             true => inventory.hosts_with_replicas(),
             false => inventory.used_hosts(),
         };
+        let mut is_prepared = false;
         let supervised = supervise_on_hosts(&inventory, &wanted, async |fleet| {
             let (plan, layout, clients) = (self.plan, self.layout, !self.clients_inside);
             let hosts = Hosts::prepare(plan, layout, &inventory, fleet, clients, self.progress);
             let hosts = Rc::new(hosts.await?);
+            is_prepared = true;
             let environment = EnvironmentFile::of_hosts(&hosts.records);
             layout.write_json(names::ENVIRONMENT, &environment.context("there is a host")?)?;
             let mut links = match plan.faults.iter().any(Fault::is_of_links) {
@@ -180,7 +187,12 @@ impl<'a> Deployment<'a> {
                 }
             }
             Ok((done?, hosts.records.clone()))
-        })?;
+        });
+        let supervised =
+            supervised.map_err(|error| match is_prepared || error.is::<Stopped>() {
+                true => error,
+                false => error.context(NotBegun),
+            })?;
         let (done, hosts) = supervised.done;
         let first = hosts.first().context("there is a host")?;
         Ok(Deployed {

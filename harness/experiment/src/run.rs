@@ -189,7 +189,11 @@ impl Window {
             Ok(metrics) => (load.result().await?, metrics),
             // What was measured up to here is kept, if the load can report it.
             Err(error) => match load.stop(describe(&error)).await? {
-                Some(result) => (result, WindowMetrics::default()),
+                Some(mut result) => {
+                    // Loads that had ended by then know nothing of it.
+                    result.incomplete.get_or_insert_with(|| describe(&error));
+                    (result, WindowMetrics::default())
+                }
                 None => return Err(error),
             },
         };

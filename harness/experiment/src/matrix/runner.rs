@@ -24,6 +24,7 @@ use synod_records::{file, names};
 
 use super::schedule::{Turn, schedule};
 use super::{Matrix, table};
+use crate::deployment::NotBegun;
 use crate::experiment::{Experiment, Plan, Subject};
 use crate::layout::reclaim_data;
 use crate::run;
@@ -133,7 +134,7 @@ impl MatrixRunner<'_> {
                     problems.extend(outcome.result.problems.iter().map(what));
                     runs.extend(self.kept(&name)?);
                 }
-                Err(error) if error.is::<Stopped>() => {
+                Err(error) if error.is::<Stopped>() || error.is::<NotBegun>() => {
                     return Err(error.context(format!(
                         "{} of {} runs are done and kept in {}",
                         runs.len(),

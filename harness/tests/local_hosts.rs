@@ -1,0 +1,108 @@
+//! Runs on the hosts of an inventory. They are all this machine, so that no privilege is needed.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::common::{directory, free_port, one_at_a_time, run, synod};
+
+/// An inventory of two replicas and a client, whose data is in the folder `data` beside it.
+fn inventory(directory: &Path) -> String {
+    let (data, path) = (directory.join("data"), directory.join("lab.toml"));
+    let mut text = format!("port = {}\n", free_port());
+    for (number, role) in [(2, "replica"), (3, "replica"), (4, "client")] {
+        text += &format!(
+            "[[host]]\nname = \"h{number}\"\naddress = \"127.0.0.{number}\"\nconnection = \"local\"\nroles = [\"{role}\"]\n\
+             data = \"{}/{number}\"\n",
+            data.display()
+        );
+    }
+    std::fs::write(&path, text).expect("written");
+    path.to_str().expect("utf-8").to_owned()
+}
+
+fn make_data(directory: &Path) {
+    for host in ["2", "3", "4"] {
+        std::fs::create_dir_all(directory.join("data").join(host)).expect("made");
+    }
+}
+
+#[test]
+fn a_sweep_whose_hosts_were_not_ready_goes_on_when_they_are() {
+    let _turn = one_at_a_time();
+    let directory = directory();
+    let (out, matrix) = (directory.path(), directory.path().join("reads.toml"));
+    let keys = "systems = [\"synod\"]\nreplicas = [2]\nrates = [100]\nstate_machine = \"kv\"\nreads = 0.5\nseconds = 1\nwarmup_s = 0\nrepeat = 1\n";
+    std::fs::write(&matrix, keys).expect("written");
+    let [folder, matrix] = [out, &matrix].map(|path| path.to_str().expect("utf-8"));
+    let inventory = inventory(out);
+    let sweep = || run(&["sweep", matrix, "--inventory", &inventory, "--out", folder]);
+    let refused = sweep();
+    assert!(
+        refused.complaint().contains("is not a directory"),
+        "{}",
+        refused.stderr
+    );
+    make_data(out);
+    let said = sweep().stderr;
+    let mut runs = out
+        .join("sweep-reads/runs")
+        .read_dir()
+        .expect("runs")
+        .flatten();
+    let result = std::fs::read(runs.next().expect("one").path().join("result.json"));
+    let result: Value = serde_json::from_slice(&result.expect(&said)).expect("JSON");
+    // Neither is lost on the way from the client's host, nor to the client that fills the store.
+    assert!(
+        result["kinds"].is_object() && result["offer"].is_object(),
+        "{result}"
+    );
+}
+
+#[test]
+fn an_error_that_comes_after_the_load_has_ended_fails_the_run() {
+    let _turn = one_at_a_time();
+    let directory = directory();
+    let out = directory.path();
+    make_data(out);
+    // The packet filter takes every order, and fails when it is asked for its counter, after the load's two seconds.
+    let nft = "case \"$1 $2\" in 'list counter') sleep 5; echo 'it is late' >&2; exit 1;; '-f -') cat > /dev/null;; esac";
+    for (name, script) in [("nft", nft), ("sudo", "shift; exec \"$@\"")] {
+        std::fs::write(out.join(name), format!("#!/bin/sh\n{script}\n")).expect("written");
+        std::fs::set_permissions(out.join(name), PermissionsExt::from_mode(0o755)).expect("ours");
+    }
+    let path = format!(
+        "{}:{}",
+        out.display(),
+        std::env::var("PATH").expect("a search path")
+    );
+    let ended = synod()
+        .args([
+            "run",
+            "--replicas",
+            "2",
+            "--rate",
+            "100",
+            "--warmup",
+            "0",
+            "--seconds",
+            "2",
+        ])
+        .args([
+            "--fault",
+            "isolate 1 at 1s for 100ms",
+            "--inventory",
+            &inventory(out),
+            "--out",
+        ])
+        .arg(out)
+        .env("PATH", path)
+        .output()
+        .expect("it starts");
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(
+        !ended.status.success() && said.contains("it is late"),
+        "{said}"
+    );
+}
