@@ -105,21 +105,22 @@ impl Filter {
 
     /// From now on packets of exactly these links are dropped. The kernels undo that after `max`.
     pub async fn apply(&self, links: &[(LinkId, Dropped)], max: Duration) -> anyhow::Result<()> {
-        let Some(first) = self.tables.first() else {
-            return Ok(());
-        };
-        // All hosts are told the same, because two of them may be one machine with one table.
-        let order = flush(&first.name) + &self.elements(&first.name, links, max)?;
-        let done = each(self.tables.clone(), |table| {
-            let order = order.clone();
-            async move { apply(&table.host, &order).await }
+        let mut orders = Vec::new();
+        for table in &self.tables {
+            let elements = self.elements(&table.name, table.host.entry.address, links, max)?;
+            orders.push((table.clone(), flush(&table.name) + &elements));
+        }
+        let done = each(orders, |(table, order)| async move {
+            apply(&table.host, &order).await
         });
         all(done.await).map(|_| ())
     }
 
+    /// For the host at this address. It is told of the links of other hosts too, because two of them may be one machine with one table.
     fn elements(
         &self,
         table: &str,
+        host: IpAddr,
         links: &[(LinkId, Dropped)],
         max: Duration,
     ) -> anyhow::Result<String> {
@@ -133,8 +134,18 @@ impl Filter {
                 let found = self.replicas.get(id).copied();
                 found.with_context(|| format!("there is no replica {}", id.0))
             };
-            let (from, to) = (of(from)?.outside, of(to)?.inside);
-            writeln!(order, "{}", element(table, set, from, to, max)?)?;
+            let (from, to) = (of(from)?, of(to)?);
+            // Machines behind different NATs may have the same private address.
+            let is_mistaken = |own: &Ends| {
+                own.outside.ip() == host && own.inside == to.inside && own.outside != to.outside
+            };
+            if !self.replicas.values().any(is_mistaken) {
+                writeln!(
+                    order,
+                    "{}",
+                    element(table, set, from.outside, to.inside, max)?
+                )?;
+            }
         }
         Ok(order)
     }
@@ -240,7 +251,16 @@ mod tests {
             .replicas
             .insert(two, ends("192.0.2.2:2", "10.0.0.2:2"));
         let links = [((one, two), Dropped::All), ((two, one), Dropped::All)];
-        let order = filter.elements("t", &links, Duration::ZERO).unwrap();
+        filter
+            .replicas
+            .insert(ReplicaId(3), ends("192.0.2.3:2", "10.0.0.2:2"));
+        let order_of = |host: u8| {
+            filter
+                .elements("t", [192, 0, 2, host].into(), &links, Duration::ZERO)
+                .unwrap()
+        };
+        assert!(!order_of(3).contains("10.0.0.2"));
+        let order = order_of(2);
         assert!(order.contains("192.0.2.1 . 1 . 10.0.0.2 . 2"), "{order}");
         assert!(order.contains("192.0.2.2 . 2 . 192.0.2.1 . 1"), "{order}");
     }
