@@ -178,7 +178,7 @@ fn hosts_are_changed_whatever_became_of_them() {
     for command in [
         &["kill", "b"][..],
         &["restart", "b"],
-        &["logs"],
+        &["logs", "b"],
         &["status"],
     ] {
         let refused = lab.cluster(command);
@@ -192,8 +192,13 @@ fn hosts_are_changed_whatever_became_of_them() {
 
     lab.write(&["c"]);
     let unfinished = lab.cluster(&["down"]);
-    assert!(unfinished.complaint().contains("replica 4 is on host d"));
+    assert!(unfinished.complaint().contains("replica 4 is at 127.0.0.5"));
     lab.write(&["c", "d"]);
+    let path = lab.directory.path().join("lab.toml");
+    let renamed = std::fs::read_to_string(&path)
+        .expect("text")
+        .replace("\"d\"", "\"e\"");
+    std::fs::write(path, renamed).expect("written");
     lab.done(&["down"]);
     assert!(!lab.has_files("c") && !lab.has_files("d"));
     lab.write(&["b"]);

@@ -159,7 +159,7 @@ interrupted while the replica catches up, repeat it.";
 const REMOVE_NOTES: &str = "\
 The cluster goes on working, and a leader hands over first. A replica is only removed if enough of the others are connected. Of a\n\
 host that cannot be reached only the votes go; `synod cluster down` cleans it up when it is back, as long as the inventory lists it.\n\
-Remove the table of any other host when this is done.";
+If the host was reached, remove it from the inventory afterwards.";
 
 const CLUSTER_EXAMPLES: &str = "\
 An inventory, cluster.toml:\n\
@@ -167,7 +167,7 @@ An inventory, cluster.toml:\n\
 \x20 [[host]]\n\
 \x20 name = \"a\"\n\
 \x20 address = \"10.0.0.1\"                       # where replicas and clients reach it; a name if the address may change\n\
-\x20 listen = \"0.0.0.0\"                         # optional: where the host does not have that address itself (NAT)\n\
+\x20 listen = \"172.17.0.2\"                      # optional: its private address, behind a NAT\n\
 \x20 ssh = { user = \"bench\", port = 22, identity = \"~/.ssh/bench\" }   # all of it optional, like address\n\
 \x20 roles = [\"replica\", \"client\"]\n\
 \x20 data = \"/var/lib/synod\"                    # an existing directory on the disk to use\n\

@@ -12,7 +12,7 @@ use crate::fleet::{all, all_of, each};
 use crate::folder::{Executable, Folder};
 use crate::host::complaint;
 use crate::inventory::Inventory;
-use crate::replicas::{all_ours, folder_name};
+use crate::replicas::{folder_name, remaining};
 use crate::server::Server;
 use crate::state::State;
 use crate::{not_up, replica_hosts, with, with_reached};
@@ -30,7 +30,7 @@ pub async fn logs(
     };
     with(inventory, &wanted, async |fleet| {
         let lines = lines.to_string();
-        for replica in all_ours(fleet, inventory, &started.cluster).await? {
+        for replica in remaining(fleet, inventory, &started.cluster).await? {
             let log = replica.folder.file(&format!("{}.log", replica.name()));
             let text = replica
                 .host()

@@ -6,6 +6,7 @@ use synod_process::failure::usage;
 use synod_process::log::note;
 use synod_process::output::say;
 use synod_process::progress::counted;
+use synod_transport::Address;
 
 use crate::fleet::{all_of, each};
 use crate::folder::{Executable, Folder};
@@ -89,10 +90,19 @@ pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::
 
 /// Why the cluster must not be forgotten yet, if one of its replicas is on a host that the inventory no longer has.
 fn unlisted(started: &Started, inventory: &Inventory) -> Option<anyhow::Error> {
-    let mut hosts = started.hosts.iter();
-    let (id, host) = hosts.find(|(_, host)| inventory.host(host).is_err())?;
+    // A host may have got another name, or another address.
+    let is_listed = |id: &String, address: &Address| {
+        let mut places = inventory.replicas.iter();
+        places.any(|place| place.advertised.with_port(address.port()) == *address)
+            || started
+                .hosts
+                .get(id)
+                .is_some_and(|host| inventory.host(host).is_ok())
+    };
+    let mut replicas = started.replicas.iter();
+    let (id, address) = replicas.find(|(id, address)| !is_listed(id, address))?;
     Some(usage(format!(
-        "the rest is down, but replica {id} is on host {host}, which the inventory does not list: add it and repeat \
+        "the rest is down, but replica {id} is at {address}, which the inventory does not list: add its host and repeat \
          `synod cluster down`, or forget it with --force"
     )))
 }

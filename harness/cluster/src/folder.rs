@@ -166,7 +166,7 @@ impl Folder {
     /// Fails unless it is still that of `cluster`. The host may have been cleared since, and somebody else may use the name.
     pub async fn expect_ours(&self, cluster: &str) -> anyhow::Result<()> {
         let why = match self.find().await? {
-            Some(found) if found.is_ours(&self.host.who, Some(cluster)) => return Ok(()),
+            Some(found) if found.is_of(cluster) => return Ok(()),
             Some(found) => found.describe(),
             None => format!("{} is gone", self.path),
         };
@@ -253,7 +253,9 @@ impl Folder {
         }
         Err(refusal.unwrap_or_else(|| {
             let host = self.host.name();
-            anyhow::anyhow!("host {host}: neither {data} nor /tmp has room for the program that ends the replicas")
+            anyhow::anyhow!(
+                "host {host}: the program that ends the replicas can't be written to {data} or /tmp"
+            )
         }))
     }
 

@@ -72,10 +72,13 @@ pub struct Found {
 impl Found {
     /// Whether it may go without a question: made from here, or for the cluster that is remembered here.
     pub fn is_ours(&self, who: &str, cluster: Option<&str>) -> bool {
-        self.owner.as_ref().is_some_and(|owner| {
-            let same = cluster.is_some_and(|cluster| owner.purpose == purpose_of_cluster(cluster));
-            owner.who == who || same
-        })
+        let is_from_here = self.owner.as_ref().is_some_and(|owner| owner.who == who);
+        is_from_here || cluster.is_some_and(|cluster| self.is_of(cluster))
+    }
+
+    pub fn is_of(&self, cluster: &str) -> bool {
+        let owner = self.owner.as_ref();
+        owner.is_some_and(|owner| owner.purpose == purpose_of_cluster(cluster))
     }
 
     pub fn describe(&self) -> String {

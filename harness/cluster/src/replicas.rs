@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use synod_engine::ids::ReplicaId;
+use synod_process::failure::describe;
+use synod_process::log::note;
 use synod_process::usage::Usage;
 use tokio::time::Instant;
 
@@ -72,8 +74,8 @@ pub(crate) async fn only_ours(
     placed
 }
 
-/// The replicas of the connected hosts, for a command that needs all of them.
-pub(crate) async fn all_ours(
+/// The replicas of the connected hosts that this cluster still has. The others are noted, and are an error if none is left.
+pub(crate) async fn remaining(
     fleet: &Fleet,
     inventory: &Inventory,
     cluster: &str,
@@ -83,10 +85,13 @@ pub(crate) async fn all_ours(
         Vec::new(),
     );
     let placed = only_ours(placed, cluster, &mut errors).await;
-    match errors.is_empty() {
-        true => Ok(placed),
-        false => Err(all_of(errors)),
+    if placed.is_empty() && !errors.is_empty() {
+        return Err(all_of(errors));
     }
+    for error in &errors {
+        note!("going on without a host: {}", describe(error));
+    }
+    Ok(placed)
 }
 
 /// Copies PEM files to a host's folder: the authority's, and those of `names`.

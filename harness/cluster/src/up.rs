@@ -14,7 +14,9 @@ use crate::fleet::{Fleet, all, each};
 use crate::folder::{Executable, Folder};
 use crate::install::Installation;
 use crate::inventory::{Inventory, LEADER};
-use crate::replicas::{Placed, all_ours, folder_name, install_everywhere, placed, wait_for_leader};
+use crate::replicas::{
+    Placed, folder_name, install_everywhere, placed, remaining, wait_for_leader,
+};
 use crate::state::{Started, State, replica_table};
 use crate::{not_up, replica_hosts, with};
 
@@ -111,7 +113,7 @@ pub async fn kill(inventory: &Inventory, state: &State, host: &str) -> anyhow::R
     };
     with(inventory, &wanted, async |fleet| {
         let executable = Arc::new(Executable::own()?);
-        let all_replicas = all_ours(fleet, inventory, &started.cluster).await?;
+        let all_replicas = remaining(fleet, inventory, &started.cluster).await?;
         install_everywhere(&all_replicas, &executable).await;
         let host_index = match host {
             LEADER => {
@@ -150,7 +152,7 @@ pub async fn restart(inventory: &Inventory, state: &State, host: &str) -> anyhow
     let wanted = vec![inventory.host(host)?];
     with(inventory, &wanted, async |fleet| {
         let executable = Executable::own()?;
-        let here = all_ours(fleet, inventory, &started.cluster).await?;
+        let here = remaining(fleet, inventory, &started.cluster).await?;
         anyhow::ensure!(!here.is_empty(), "host {host} has no replica");
         for replica in &here {
             let path = replica.folder.install(&executable).await?;
