@@ -325,9 +325,9 @@ impl<'a> Cluster<'a> {
     /// SIGTERM, and SIGKILL if that is not enough; fails if that was so.
     pub async fn terminate(&mut self, id: ReplicaId) -> anyhow::Result<()> {
         self.up.borrow_mut().remove(&id);
-        match self.member(id)?.terminate().await? {
-            // Other servers tell of the signal in their exit code.
-            Some(_) if matches!(self.software, Software::Servers(_)) => Ok(()),
+        // The exit status of other servers names the signal.
+        let is_ours = matches!(self.software, Software::Replicas);
+        match self.member(id)?.terminate(is_ours).await? {
             None => Ok(()),
             Some(why) => anyhow::bail!("replica {} did not end after SIGTERM: {why}", id.0),
         }
@@ -345,7 +345,7 @@ impl<'a> Cluster<'a> {
         self.up.borrow_mut().clear();
         let mut complaints = Vec::new();
         for (id, member) in &mut self.members {
-            if let Some(why) = member.terminate().await? {
+            if let Some(why) = member.terminate(true).await? {
                 let place = member.place.label();
                 complaints.push(format!(
                     "replica {}{place} did not stop cleanly: {why}",

@@ -40,7 +40,7 @@ pub struct Deployment<'a> {
 
 /// The hosts could not be reached or prepared, which says nothing about the system that was to run there.
 #[derive(Debug, thiserror::Error)]
-#[error("nothing was started")]
+#[error("the hosts could not be prepared")]
 pub struct NotBegun;
 
 /// What was done with a cluster that is gone again.

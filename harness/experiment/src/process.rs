@@ -227,15 +227,15 @@ impl Process {
             .with_context(|| format!("{}: its end is not known", self.name))
     }
 
-    /// SIGTERM; SIGKILL if that is not enough. Returns whether it ended by itself and without an error.
-    pub async fn terminate(&mut self) -> anyhow::Result<bool> {
+    /// SIGTERM; SIGKILL if that is not enough. Returns its status if it ended by itself.
+    pub async fn terminate(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         self.signal(Signal::TERM)?;
         match tokio::time::timeout(TERMINATE_MAX, self.child.wait()).await {
-            Ok(status) => Ok(status.is_ok_and(|status| status.success())),
+            Ok(status) => Ok(status.ok()),
             Err(_) => {
                 self.kill()?;
                 self.reap().await?;
-                Ok(false)
+                Ok(None)
             }
         }
     }

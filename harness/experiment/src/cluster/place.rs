@@ -168,17 +168,19 @@ impl Running {
         })
     }
 
-    /// SIGTERM, and SIGKILL if that is not enough. `None`: it ended by itself and without an error.
-    pub async fn terminate(&mut self) -> anyhow::Result<Option<String>> {
+    /// SIGTERM, and SIGKILL if that is not enough. `None`: it ended by itself, and without an error if it `tells_errors` by
+    /// its exit status.
+    pub async fn terminate(&mut self, tells_errors: bool) -> anyhow::Result<Option<String>> {
+        let is_good = |status: ExitStatus| status.success() || !tells_errors;
         match &self.place {
             Place::Here => {
-                let ended = self.process.terminate().await?;
+                let ended = self.process.terminate().await?.is_some_and(is_good);
                 Ok((!ended).then(|| self.process.last_line()))
             }
             Place::Host(OnHost { placed, agent }) => {
                 let stopped = placed.end(agent, "term").await?;
                 let status: ExitStatus = self.process.reap().await?;
-                let clean = stopped == Stopped::ByItself && status.success();
+                let clean = stopped == Stopped::ByItself && is_good(status);
                 Ok((!clean).then(|| describe(status)))
             }
         }
