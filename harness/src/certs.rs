@@ -102,7 +102,7 @@ fn renew(
         let life = set.life(arguments.days);
         let path = set.path(&holder);
         let what = if arguments.new_keys {
-            // Nothing here will have this fingerprint any more.
+            // It is needed to revoke the old key, and is about to be overwritten.
             let old = Certificate::read_all(&path).map_err(usage)?[0].key_fingerprint;
             set.replace(&holder, life).map_err(usage)?;
             note!(

@@ -47,7 +47,7 @@ impl Evictions {
     }
 
     /// Chooses the session that goes when `opener` opens another one: the first of the largest owner whose client is away, or else any
-    /// whose client has been away for long. Failing that, an owner with more sessions than the opener loses one that has no command under way. Each search
+    /// whose client has been away for long. Failing that, an owner with more sessions than the opener loses one, unless that executes a command first. Each search
     /// for an absent client looks at a session once in [`SEARCH_NS`].
     pub fn choose(
         &mut self,

@@ -54,7 +54,7 @@ pub fn result(recorder: &Recorder, client_cpu_us: u64, ends: Vec<ClientEnd>) -> 
     for (name, value) in ends.iter().flat_map(|end| &end.counters) {
         *client_counters.entry((*name).to_owned()).or_insert(0) += value;
     }
-    // Who has filled the store beforehand follows no schedule.
+    // The client that filled the store follows no schedule.
     let measured = ends.iter().filter(|end| end.account.tag != FILLING_TAG);
     LoadResult {
         acknowledged: recorder.count(),
