@@ -369,7 +369,7 @@ fn a_snapshot_keeps_up_with_turns_that_overwrite_much_more_than_a_step_has() {
 #[test]
 fn a_snapshot_keeps_up_with_turns_that_renew_lifetimes() {
     fn put(state: &mut State<KvMachine>, key: u32, lifetime_ms: u64) {
-        let (key, value) = (&key.to_le_bytes().repeat(25), &[7; 1_000]);
+        let (key, value) = (&key.to_le_bytes().repeat(250), &[7; 10]);
         let lifetime = Lifetime::For(lifetime_ms);
         let command = Steps::encode(
             UnixMs(1),
