@@ -15,7 +15,7 @@ fn leader_is_killed_under_load(system: &str) {
     let result = load.until("result");
     load.finish();
     let number = |name: &str| {
-        let value = result[name].as_u64();
+        let value = result[name].as_u64().or(result["read_back"][name].as_u64());
         value.unwrap_or_else(|| panic!("{system}: no `{name}` in {result}"))
     };
     assert_ne!(cluster.leader(), killed, "{system}: the dead one leads");
