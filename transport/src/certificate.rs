@@ -152,6 +152,12 @@ impl Revoked {
         Ok(revoked)
     }
 
+    /// What either list revokes.
+    #[must_use]
+    pub fn union(&self, other: &Revoked) -> Revoked {
+        Revoked(&self.0 | &other.0)
+    }
+
     /// The line that revokes this certificate, if there is one.
     pub fn find(&self, certificate: &CertificateDer<'_>) -> Option<Fingerprint> {
         if self.0.is_empty() {

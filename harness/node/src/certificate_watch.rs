@@ -138,6 +138,8 @@ impl Watch {
         else {
             return;
         };
+        // The list may be missing for the same reason as the other files, so nothing is taken off it here.
+        let revoked = revoked.union(&identity.revoked());
         let count = revoked.len();
         if *identity.revoked() != revoked {
             match self.renewal.renew(identity.with_revoked(revoked)) {
@@ -226,6 +228,15 @@ mod tests {
         }
     }
 
+    fn certificates_in(path: &Path) -> Certificates {
+        Certificates {
+            ca: path.join("ca.pem"),
+            cert: path.join("replica-1.pem"),
+            key: path.join("replica-1.key"),
+            revoked: None,
+        }
+    }
+
     #[tokio::test]
     async fn a_renewal_that_comes_early_is_taken_in_when_it_is_valid() {
         let directory = tempfile::tempdir().unwrap();
@@ -233,12 +244,7 @@ mod tests {
         let (holder, later) = (Holder::Replica(ReplicaId(1)), now + 10 * DAY_S);
         let set = CertificateSet::make(path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
         set.issue(&holder, Life::days(now, 30)).unwrap();
-        let certificates = Certificates {
-            ca: path.join("ca.pem"),
-            cert: path.join("replica-1.pem"),
-            key: path.join("replica-1.key"),
-            revoked: None,
-        };
+        let certificates = certificates_in(path);
         let config = only_replica(certificates.load().unwrap());
         let old = config.identity.fingerprint();
         let (network, _inbox) = synod_transport::start(config).unwrap();
@@ -257,6 +263,25 @@ mod tests {
         watch.look(false, clock);
         assert_ne!(in_use(), old);
         assert!(watch.waiting.is_none());
+    }
+
+    #[tokio::test]
+    async fn keys_stay_revoked_when_the_folder_of_certificates_is_gone() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, now) = (directory.path().join("certs"), Clock::default().now());
+        std::fs::create_dir(&path).unwrap();
+        let set = CertificateSet::make(&path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
+        set.issue(&Holder::Replica(ReplicaId(1)), Life::days(now, 30))
+            .unwrap();
+        std::fs::write(path.join("revoked.txt"), "ab".repeat(32)).unwrap();
+        let certificates = certificates_in(&path);
+        let config = only_replica(certificates.load().unwrap());
+        let (network, _inbox) = synod_transport::start(config).unwrap();
+        let mut watch = Watch::new(certificates, network.renewal());
+
+        std::fs::rename(&path, directory.path().join("moved")).unwrap();
+        watch.look(true, Clock::default());
+        assert_eq!(network.renewal().identity().unwrap().revoked().len(), 1);
     }
 
     #[test]

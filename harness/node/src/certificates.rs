@@ -134,7 +134,7 @@ impl Certificates {
 
     pub(crate) fn load_revoked(&self) -> anyhow::Result<Revoked> {
         match (&self.revoked, self.revoked_file()) {
-            (None, path) if !path.exists() => Ok(Revoked::default()),
+            (None, path) if matches!(path.try_exists(), Ok(false)) => Ok(Revoked::default()),
             (_, path) => Revoked::read(&path).map_err(usage),
         }
     }
