@@ -6,7 +6,7 @@ crate::define_metrics! {
     LEADING: Gauge, Flag;
     /// The id of the leader that this replica follows, or 0 if it knows none.
     LEADER: Gauge, Number;
-    /// The round of the highest ballot that this replica knows.
+    /// The round of the highest ballot that this replica has promised.
     BALLOT_ROUND: Gauge, Number;
     /// The highest slot up to which everything is known to be chosen.
     COMMIT_INDEX: Gauge, Number;

@@ -59,6 +59,8 @@ impl<M: StateMachine + Send + 'static> Replica<M> {
 
     /// Runs until `stop` completes, or until the replica fails. Then peers and clients are told at once, and the log is
     /// closed. To end a replica in any other way is safe as well: it is like a crash, and nothing acknowledged is lost.
+    ///
+    /// The state machine is dropped on a thread of its own, which may outlast this call. So don't rely on its `Drop`.
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<(), Error> {
         let ended = match self.event_loop {
             Loop::Quinn(event_loop) => event_loop.run_until(stop).await,
