@@ -101,6 +101,63 @@ fn each_rule_refuses_a_result_that_breaks_it() {
 }
 
 #[test]
+fn no_problem_of_a_run_or_of_its_calibration_is_overlooked() {
+    let result = format!("{RUN}/result.json");
+    let with_problem = |indent: &str, problem: &str| {
+        let key = format!("\n{indent}\"problems\": [");
+        changed(&result, &key, &format!("{key}\"{problem}\""))
+    };
+    let slow = with_problem("  ", "the rate was not held: by far");
+    assert_eq!(slow.code, Some(0), "{}", slow.stdout);
+    for (finished, expected) in [
+        (with_problem("  ", "a read found nothing"), "found nothing"),
+        (with_problem("      ", "busy"), "calibration failed: busy"),
+        (
+            changed("matrix.toml", "[\"synod\"]", "[\"synod\", \"raft-rs\"]"),
+            "raft-rs has no runs",
+        ),
+    ] {
+        assert_eq!(finished.code, Some(1), "{}", finished.stderr);
+        assert!(finished.stdout.contains(expected), "{}", finished.stdout);
+    }
+}
+
+#[test]
+fn results_without_runs_have_rules_too() {
+    for (name, file, old, new, expected) in [
+        (
+            "calibration",
+            "calibration.json",
+            "\"disk\"",
+            "\"disc\"",
+            "no whole calibration",
+        ),
+        (
+            "chaos",
+            "result.json",
+            "\"calibration\"",
+            "\"other\"",
+            "without a calibration",
+        ),
+        (
+            "trend",
+            "trend.json",
+            "\"notes\": [",
+            "\"notes\": [\"other work took 1 core\",",
+            "other work",
+        ),
+    ] {
+        let folder = directory();
+        let copy = folder.path().join("copy");
+        copy_result(name, &copy);
+        assert_eq!(check(&copy).code, Some(0), "{name}");
+        replace(&copy.join(file), old, new);
+        let said = check(&copy).stdout;
+        assert!(said.contains(expected), "{name}: {said}");
+    }
+}
+
+#[test]
 fn a_result_of_another_commit_is_admitted_only_if_the_contents_name_that_commit() {
     let edition = directory();
     let [new, old] = ["new", "old"].map(|name| edition.path().join(name));

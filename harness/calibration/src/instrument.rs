@@ -10,7 +10,7 @@ use synod_process::child::{self, Stderr};
 use synod_process::proc_fs::{all_processes, descends_from};
 use synod_process::progress::Progress;
 use synod_records::names;
-use synod_records::run_result::RunResult;
+use synod_records::run_result::{RATE_PROBLEM, RunResult};
 
 use crate::arguments::Plant;
 use crate::stub::{Behaviour, Stub};
@@ -95,7 +95,7 @@ impl<'a> Instrument<'a> {
             .map_err(|_| anyhow::anyhow!("{name}: {}", child::complaint(&ended)))?;
         // Some of these servers are meant to fall behind.
         let problems = result.problems.iter();
-        let problems = problems.filter(|problem| !problem.starts_with("the rate was not held"));
+        let problems = problems.filter(|problem| !problem.starts_with(RATE_PROBLEM));
         self.problems
             .extend(problems.map(|problem| format!("{name}: {problem}")));
         Ok(result)

@@ -13,6 +13,7 @@ use synod_process::toml_file;
 use synod_records::comparison::{Comparison, SCHEMA_VERSION};
 use synod_records::machine_use::Spoiler;
 use synod_records::run_folder::RunFolder;
+use synod_records::run_result::{LOAD_PROCESS_PROBLEM, RATE_PROBLEM};
 use synod_records::{file, names};
 
 use crate::contents::{self, Contents};
@@ -182,9 +183,26 @@ impl Findings {
                     .for_each(|run| self.look_at_run(run));
                 repeats(collection).unwrap_or_else(|error| vec![describe(&error)])
             }
-            Published::Chaos(chaos) => chaos.problems.clone(),
-            Published::Calibration(calibration) => calibration.problems.clone(),
-            Published::Trend(_) => Vec::new(),
+            Published::Chaos(chaos) => {
+                if chaos.hosts.is_empty() {
+                    self.look_at_calibration(folder, &chaos.machine);
+                }
+                chaos.problems.clone()
+            }
+            Published::Calibration(calibration) => {
+                if calibration.summary().is_none() {
+                    self.note(folder, "is no whole calibration, or has a planted fault");
+                }
+                calibration.problems.clone()
+            }
+            Published::Trend(trend) => {
+                self.look_at_calibration(folder, &trend.machine);
+                let is_spoilt = |note: &&String| {
+                    let mut spoilers = [Spoiler::OtherWork, Spoiler::Quota].into_iter();
+                    spoilers.any(|spoiler| note.contains(spoiler.name()))
+                };
+                trend.notes.iter().filter(is_spoilt).cloned().collect()
+            }
         };
         problems
             .iter()
@@ -227,6 +245,18 @@ impl Findings {
         }
     }
 
+    fn look_at_calibration(&mut self, path: &Path, machine: &Environment) {
+        let Some(calibration) = &machine.calibration else {
+            return self.note(
+                path,
+                "was measured without a calibration: run `synod calibrate` before",
+            );
+        };
+        for problem in &calibration.problems {
+            self.note(path, format!("its calibration failed: {problem}"));
+        }
+    }
+
     /// A run that could not hold its rate is a finding about the system, and stays in with its flag.
     fn look_at_run(&mut self, run: &RunFolder) {
         let (result, path) = (&run.result, &run.path);
@@ -253,16 +283,17 @@ impl Findings {
         if replies || result.history.as_ref().is_some_and(|it| it.is_wrong()) {
             self.note(path, "gave wrong answers, or chosen slots are gone");
         }
+        // What a client has noticed, such as a wrong answer to a read, stands nowhere else.
+        let is_of_speed =
+            |it: &str| it.starts_with(RATE_PROBLEM) || it.starts_with(LOAD_PROCESS_PROBLEM);
+        for problem in result.problems.iter().filter(|it| !is_of_speed(it)) {
+            self.note(path, problem);
+        }
         // Nobody watches or calibrates other machines from here.
         if !result.hosts.is_empty() {
             return;
         }
-        if result.machine.calibration.is_none() {
-            self.note(
-                path,
-                "was measured without a calibration: run `synod calibrate` before",
-            );
-        }
+        self.look_at_calibration(path, &result.machine);
         let Some(used) = result.machine_use else {
             return self.note(path, "does not say what else ran on the machine");
         };
@@ -291,6 +322,9 @@ fn repeats(collection: &Collection) -> anyhow::Result<Vec<String>> {
     let mut problems = collection.notes.clone();
     let skipped = collection.comparison.skipped.iter();
     problems.extend(skipped.map(|it| format!("{} did not take part: {}", it.system, it.why)));
+    let unfinished = collection.comparison.unfinished.iter();
+    problems.extend(unfinished.map(ToString::to_string));
+    problems.extend(absent_systems(&matrix, collection));
     for (loaded, written) in collection.cells.iter().zip(&written) {
         let (cell, count) = (&loaded.cell, loaded.runs.len());
         let name = format!("{}, {}", cell.series(), cell.load.label());
@@ -320,4 +354,16 @@ fn repeats(collection: &Collection) -> anyhow::Result<Vec<String>> {
         problems.push(format!("has runs that {} leaves out", names::COMPARISON));
     }
     Ok(problems)
+}
+
+/// Those that the matrix asks for, and of which the comparison says nothing.
+fn absent_systems(matrix: &toml::Table, collection: &Collection) -> Vec<String> {
+    let measured = collection.cells.iter().map(|it| &it.cell.system);
+    let skipped = collection.comparison.skipped.iter().map(|it| &it.system);
+    let known: Vec<String> = measured.chain(skipped).map(ToString::to_string).collect();
+    let asked = matrix.get("systems").and_then(toml::Value::as_array);
+    let asked = asked.into_iter().flatten().filter_map(toml::Value::as_str);
+    let absent = asked.filter(|system| !known.iter().any(|it| it == system));
+    let problem = |system| format!("{system} has no runs, although its matrix asks for it");
+    absent.map(problem).collect()
 }

@@ -201,12 +201,13 @@ impl Calibration {
     }
 
     /// What results keep of it. `None` if a part is missing, or a fault was planted.
-    fn summary(&self) -> Option<Calibrated> {
+    pub fn summary(&self) -> Option<Calibrated> {
         let scatter = |figure: &str| {
             let found = self.scatter.iter().find(|it| it.figure == figure);
             found.map(|found| found.scatter)
         };
-        (!self.planted && !self.answers.is_empty()).then_some(Calibrated {
+        let is_whole = self.cores.is_some() && !self.answers.is_empty();
+        (is_whole && !self.planted).then_some(Calibrated {
             unix_time_s: self.unix_time_s,
             problems: self.problems.clone(),
             throughput_scatter: scatter("throughput_per_s")?,
@@ -232,6 +233,11 @@ mod tests {
         Calibration {
             schema_version: SCHEMA_VERSION,
             unix_time_s,
+            cores: Some(BusyCores {
+                used: MachineUse::default(),
+                steadiness: 1.0,
+                counts_interrupts: false,
+            }),
             disk: Some(DiskLimits {
                 steps: Vec::new(),
                 calm_syncs_per_s: None,
@@ -255,11 +261,12 @@ mod tests {
         let results = tempfile::tempdir().unwrap();
         let newest = || Calibration::newest(results.path(), &Environment::default());
         assert!(newest().is_none());
-        let changes: [fn(&mut Calibration); 6] = [
+        let changes: [fn(&mut Calibration); 7] = [
             |_| (),
             |_| (),
             |it| it.planted = true,
             |it| it.disk = None,
+            |it| it.cores = None,
             |it| it.machine.cpu_quota_cores = Some(0.5),
             |it| it.schema_version = 99,
         ];

@@ -32,6 +32,11 @@ use crate::system::{self, System, Transport};
 use crate::verification::Verification;
 use crate::word::Word;
 
+/// The first words of the problem of an open loop that did not get what it offered.
+pub const RATE_PROBLEM: &str = "the rate was not held";
+/// The first words of the problems of a load that was late itself.
+pub const LOAD_PROCESS_PROBLEM: &str = "the load process";
+
 /// The network of runs whose processes share the loopback interface.
 const LOOPBACK: &str = "loopback";
 

@@ -13,7 +13,7 @@ use synod_process::utc;
 use synod_records::latencies::Latencies;
 use synod_records::load_file::Load;
 use synod_records::peak::{Peak, PeakStep, SCHEMA_VERSION};
-use synod_records::run_result::RunResult;
+use synod_records::run_result::{LOAD_PROCESS_PROBLEM, RATE_PROBLEM, RunResult};
 use synod_records::word::Word;
 use synod_records::{file, names};
 
@@ -115,7 +115,7 @@ impl Searcher<'_> {
         // Whether the rate is held is what this load was to find out.
         result
             .problems
-            .retain(|problem| !problem.starts_with("the rate was not held"));
+            .retain(|problem| !problem.starts_with(RATE_PROBLEM));
         result.ok = result.problems.is_empty();
         file::write(&folder.join(names::RESULT), &result)?;
         anyhow::ensure!(
@@ -155,7 +155,7 @@ impl Searcher<'_> {
     /// Why a load that was not held may be the fault of the load process.
     fn excuse(&self, result: &RunResult) -> Option<String> {
         let mut problems = result.problems.iter();
-        if let Some(problem) = problems.find(|problem| problem.starts_with("the load process")) {
+        if let Some(problem) = problems.find(|problem| problem.starts_with(LOAD_PROCESS_PROBLEM)) {
             return Some(problem.clone());
         }
         let generator = result.generator.as_ref()?;

@@ -5,7 +5,7 @@ use synod_records::fault_report::FaultReport;
 use synod_records::full_disk::FullDisk;
 use synod_records::links_report::LinksReport;
 use synod_records::minute::Minute;
-use synod_records::run_result::RunResult;
+use synod_records::run_result::{RATE_PROBLEM, RunResult};
 use synod_records::system::System;
 use synod_records::verification::Verification;
 use synod_records::word::Word;
@@ -228,5 +228,5 @@ pub fn rate_not_held(load: &LoadResult, offered: Load, seconds: u32) -> Option<S
         let waited = counted(load.backlog_max, "command");
         why.push(format!("{waited} or more waited for room at the same time"));
     }
-    (!why.is_empty()).then(|| format!("the rate was not held: {}", why.join(", and ")))
+    (!why.is_empty()).then(|| format!("{RATE_PROBLEM}: {}", why.join(", and ")))
 }
