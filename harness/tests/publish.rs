@@ -223,6 +223,16 @@ fn listed_commands_are_run_once_and_their_data_is_kept_without_paths() {
     let first = measure();
     assert!(first.contains("unattributed_cpu_us_per_command"), "{first}");
     assert_eq!(measure(), first);
+    replace(
+        &folder.join("contents.toml"),
+        "outstanding 8",
+        "outstanding 9",
+    );
+    let mut again = synod();
+    again.args(["publish", "measure"]).current_dir(clone.path());
+    let said = again.output().expect("it starts").stderr;
+    let said = String::from_utf8_lossy(&said);
+    assert!(said.contains("the contents have changed since"), "{said}");
 }
 
 #[test]

@@ -74,6 +74,14 @@ fn measure(words: &[String], folder: &Path) -> anyhow::Result<()> {
             "{}: was interrupted or has failed; remove this folder, and the same command goes on from here",
             folder.display()
         );
+        let published = Published::read(folder)?;
+        let then = shlex::split(published.command_line()).unwrap_or_default();
+        anyhow::ensure!(
+            then.get(1..) == words.get(1..),
+            "{}: was measured by `{}`, and the contents have changed since; remove this folder, and the same command goes on from here",
+            folder.display(),
+            published.command_line()
+        );
         return Ok(());
     }
     let ended = child::output(child::synod()?.args(&words[1..]), Stderr::Shown)?;
