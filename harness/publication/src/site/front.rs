@@ -96,7 +96,10 @@ fn how_fast(view: &View<'_>) -> anyhow::Result<Markup> {
 }
 
 fn how_sure(site: &Site<'_>, calibration: &Calibration, headline: &Collection) -> Vec<String> {
-    let runs: Vec<_> = site.results.iter().flat_map(Published::runs).collect();
+    // The front page names one commit, so it does not count what is kept from others.
+    let listed = site.contents.results.iter().zip(&site.results);
+    let edition = listed.filter(|(listed, _)| listed.kept_from.is_none());
+    let runs: Vec<_> = edition.flat_map(|(_, result)| result.runs()).collect();
     let results = || runs.iter().map(|run| &run.result);
     let commands: u64 = results().map(|run| run.acknowledged_total).sum();
     let wrong: u64 = results()
