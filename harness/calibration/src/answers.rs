@@ -55,6 +55,7 @@ pub fn measure(instrument: &mut Instrument<'_>) -> anyhow::Result<Vec<Answer>> {
     while let Some((load, attempt)) = waiting.pop_front() {
         let ((behaviour, server), kind) = loads[load];
         let name = format!("{server}-{}", kind.word());
+        let problems_before = instrument.problems.len();
         let result = instrument.load(
             &format!("{name}-{attempt}"),
             behaviour,
@@ -62,6 +63,7 @@ pub fn measure(instrument: &mut Instrument<'_>) -> anyhow::Result<Vec<Answer>> {
         )?;
         answers[load] = compare(loads[load], &result);
         if !answers[load].iter().all(verdict::is_right) && repeated.len() < REPEATS_MAX {
+            instrument.problems.truncate(problems_before);
             waiting.push_back((load, attempt + 1));
             repeated.push(name);
         }
