@@ -15,17 +15,21 @@ pub struct ChangePoint {
     pub ratio: f64,
 }
 
-/// `points` has the repeated figures of each point, in order. `floor` is the noise that repeats do not show, as a share: counts of instructions
+/// `points` has the figures of each point, one from each round. `floor` is the noise that repeats do not show, as a share: counts of instructions
 /// are the same each time and still differ between two builds of the same code. `None` if a point has no figure above 0.
 pub fn change_points(points: &[Vec<f64>], floor: f64) -> Option<Vec<ChangePoint>> {
+    let points = within_rounds(points);
     let means = points.iter().map(|runs| Some(geometric_mean(runs)?.ln()));
     let means: Vec<f64> = means.collect::<Option<_>>()?;
     let (scatter, degrees) =
         pooled_scatter(points.iter().map(|runs| &runs[..])).unwrap_or((0.0, 1e3));
     let repeats = points.iter().map(Vec::len).min()? as f64;
-    let variance = scatter.powi(2) / repeats + floor.powi(2);
-    // Of series without a change, one in twenty gets a cut, wherever that is.
     let places = (means.len() as f64 - 1.0).max(1.0);
+    // The mean of a round has taken up this share of its noise, and as many degrees of freedom.
+    let taken = 1.0 / (places + 1.0);
+    let degrees = degrees * (1.0 - taken);
+    let variance = scatter.powi(2) / (1.0 - taken) / repeats + floor.powi(2);
+    // Of series without a change, one in twenty gets a cut, wherever that is.
     let level = 1.0 - (1.0 - CONFIDENCE) / places / 2.0;
     let penalty = student_quantile(level, degrees).powi(2) * variance;
     let mean = |from: usize, to: usize| means[from..to].iter().sum::<f64>() / (to - from) as f64;
@@ -48,6 +52,19 @@ pub fn change_points(points: &[Vec<f64>], floor: f64) -> Option<Vec<ChangePoint>
         to = at;
     }
     Some(changes)
+}
+
+/// Each figure divided by the geometric mean of its round, which takes out what the machine did to all of them.
+pub fn within_rounds(runs: &[Vec<f64>]) -> Vec<Vec<f64>> {
+    let mean = |round: usize| {
+        let figures = runs.iter().filter_map(|point| point.get(round).copied());
+        geometric_mean(&figures.collect::<Vec<_>>()).unwrap_or(f64::NAN)
+    };
+    let relative = |point: &Vec<f64>| {
+        let rounds = point.iter().enumerate();
+        rounds.map(|(round, figure)| figure / mean(round)).collect()
+    };
+    runs.iter().map(relative).collect()
 }
 
 #[cfg(test)]
@@ -78,8 +95,20 @@ mod tests {
 
     #[test]
     fn noise_is_rarely_a_change() {
-        let wrong = count(&[1.0; 20], 0.05, |changes| !changes.is_empty());
-        assert!(wrong <= 20, "{wrong} of 400");
+        for points in [2, 3, 5, 20] {
+            let wrong = count(&vec![1.0; points], 0.05, |changes| !changes.is_empty());
+            // One in twenty, and two deviations for chance.
+            assert!(wrong <= 29, "{points} points: {wrong} of 400");
+        }
+    }
+
+    #[test]
+    fn a_slow_minute_of_the_machine_hides_no_change() {
+        let machine = [1.0, 0.5, 0.9, 0.6];
+        let point = |speed: f64| machine.map(|share| share * speed).to_vec();
+        let changes = change_points(&[100.0, 100.0, 97.0, 97.0].map(point), 0.002).unwrap();
+        let found = changes.iter().map(|it| (it.at, (it.ratio * 100.0).round()));
+        assert_eq!(found.collect::<Vec<_>>(), [(2, 97.0)]);
     }
 
     #[test]

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use student::student_quantile;
 
-pub use changes::{ChangePoint, change_points};
+pub use changes::{ChangePoint, change_points, within_rounds};
 pub use family::{Family, geometric_mean};
 pub use growth::{Growth, Law};
 pub use student::{Difference, scatter};

@@ -12,7 +12,7 @@ use synod_records::machine_use::MachineUse;
 use synod_records::names;
 use synod_records::run_result::RunResult;
 use synod_records::trend::{Benchmark, Change};
-use synod_statistics::{change_points, geometric_mean};
+use synod_statistics::change_points;
 
 use crate::builds::Built;
 
@@ -119,7 +119,7 @@ impl Benchmarks<'_> {
     fn judged(&self, figure: &str, better: Better, runs: Vec<Vec<f64>>) -> Benchmark {
         // A single run of each shows no scatter, which only counts of instructions can do without.
         let can_judge = figure == INSTRUCTIONS || runs.iter().all(|runs| runs.len() > 1);
-        let found = change_points(&within_rounds(&runs), BUILD_NOISE).filter(|_| can_judge);
+        let found = change_points(&runs, BUILD_NOISE).filter(|_| can_judge);
         let changes = found.into_iter().flatten().map(|point| Change {
             commit: self.built[point.at].commit.commit.clone(),
             ratio: point.ratio,
@@ -133,40 +133,8 @@ impl Benchmarks<'_> {
     }
 }
 
-/// Each figure divided by the geometric mean of its round, which takes out what the machine did to all of them.
-pub fn within_rounds(runs: &[Vec<f64>]) -> Vec<Vec<f64>> {
-    let mean = |round: usize| {
-        let figures = runs.iter().filter_map(|commit| commit.get(round).copied());
-        geometric_mean(&figures.collect::<Vec<_>>()).unwrap_or(f64::NAN)
-    };
-    let relative = |commit: &Vec<f64>| {
-        let rounds = commit.iter().enumerate();
-        rounds.map(|(round, figure)| figure / mean(round)).collect()
-    };
-    runs.iter().map(relative).collect()
-}
-
 /// What a command prints as JSON, or why it printed none.
 fn answer<T: DeserializeOwned>(command: &mut Command) -> anyhow::Result<Result<T, String>> {
     let ended = child::output(command, Stderr::Kept)?;
     Ok(serde_json::from_slice(&ended.stdout).map_err(|_| child::complaint(&ended)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_slow_minute_of_the_machine_hides_no_change() {
-        let machine = [1.0, 0.5, 0.9, 0.6];
-        let commit = |speed: f64| machine.map(|share| share * speed).to_vec();
-        let runs = [100.0, 100.0, 97.0, 97.0].map(commit);
-        assert_eq!(change_points(&runs, BUILD_NOISE), Some(Vec::new()));
-        let found = change_points(&within_rounds(&runs), BUILD_NOISE).unwrap();
-        let found: Vec<_> = found
-            .iter()
-            .map(|it| (it.at, (it.ratio * 100.0).round()))
-            .collect();
-        assert_eq!(found, [(2, 97.0)]);
-    }
 }

@@ -4,9 +4,9 @@ use synod_analysis::figure::Figure;
 use synod_process::progress::thousands;
 use synod_process::table::Table;
 use synod_records::trend::{Benchmark, Trend};
-use synod_statistics::Spread;
+use synod_statistics::{Spread, within_rounds};
 
-use crate::benchmarks::{INSTRUCTIONS, within_rounds};
+use crate::benchmarks::INSTRUCTIONS;
 
 /// So much of a commit's subject fits beside its figures.
 const SUBJECT_LETTERS: usize = 56;
