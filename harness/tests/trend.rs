@@ -97,4 +97,7 @@ fn the_commit_that_costs_three_percent_is_named() {
         1,
         "only the broken one: {again}"
     );
+    commit(repository, "broken again", source, "fn main(");
+    let said = String::from_utf8(trend().stderr).expect("text");
+    assert!(said.contains("newest commit can't be judged"), "{said}");
 }

@@ -117,9 +117,7 @@ impl Benchmarks<'_> {
     }
 
     fn judged(&self, figure: &str, better: Better, runs: Vec<Vec<f64>>) -> Benchmark {
-        // A single run of each shows no scatter, which only counts of instructions can do without.
-        let can_judge = figure == INSTRUCTIONS || runs.iter().all(|runs| runs.len() > 1);
-        let found = change_points(&runs, BUILD_NOISE).filter(|_| can_judge);
+        let found = change_points(&runs, BUILD_NOISE);
         let changes = found.into_iter().flatten().map(|point| Change {
             commit: self.built[point.at].commit.commit.clone(),
             ratio: point.ratio,

@@ -32,10 +32,16 @@ const METHOD: &str = "optimal partitioning (Jackson et al. 2005) of logarithms, 
 
 pub fn run(arguments: &TrendArguments) -> anyhow::Result<()> {
     expect_text(&arguments.out)?;
+    if arguments.repeat == 1 {
+        return Err(usage(
+            "--repeat 1: one round shows no scatter, so no time could be judged; use 0 to count only instructions, or 2 and more",
+        ));
+    }
     let name = free_name("trend", &arguments.out, arguments.name.as_deref())?;
     interrupt::listen()?;
     let progress = Progress::new();
     let wanted = builds::last_commits(&arguments.until, arguments.commits)?;
+    let newest = wanted.last().map(|it| it.commit.clone());
     let mut notes = Vec::new();
     let built = Builds::open(&arguments.builds)?.make(wanted, &mut notes, &progress)?;
     if built.len() < 2 {
@@ -44,6 +50,12 @@ pub fn run(arguments: &TrendArguments) -> anyhow::Result<()> {
             notes.join(" ")
         )));
     }
+    anyhow::ensure!(
+        !arguments.fail_on_regression
+            || built.last().map(|it| &it.commit.commit) == newest.as_ref(),
+        "the newest commit can't be judged. {}",
+        notes.join(" ")
+    );
     let folder = make_results(&arguments.out, &name)?;
     let mut measuring = Benchmarks {
         built: &built,
