@@ -43,14 +43,38 @@ fn program(instructions: u32) -> String {
     )
 }
 
-#[test]
-fn the_commit_that_costs_three_percent_is_named() {
-    let folder = directory();
-    let repository = folder.path();
+fn make_repository(repository: &Path) {
     std::fs::create_dir_all(repository.join("engine/src")).expect("made");
     git(repository, &["init"]);
     commit(repository, "manifest", "Cargo.toml", MANIFEST);
     commit(repository, "lock", "Cargo.lock", LOCK);
+}
+
+#[test]
+fn each_commit_is_built_with_its_own_flags() {
+    let folder = directory();
+    let repository = folder.path();
+    make_repository(repository);
+    let (slow, fast) = (program(3_000), program(2_000));
+    let source =
+        format!("#![allow(unexpected_cfgs)]\n#[cfg(slow)] {slow}\n#[cfg(not(slow))] {fast}");
+    commit(repository, "first", "engine/src/main.rs", &source);
+    std::fs::create_dir(repository.join(".cargo")).expect("made");
+    let flags = "[build]\nrustflags = [\"--cfg=slow\"]\n";
+    commit(repository, "flags", ".cargo/config.toml", flags);
+    let mut trend = synod();
+    trend.args(["trend", "--commits", "2", "--repeat", "0"]);
+    trend.env_remove("RUSTFLAGS").current_dir(repository);
+    let ended = trend.output().expect("it starts");
+    let printed = String::from_utf8_lossy(&ended.stdout);
+    assert!(printed.contains("+50.0 %"), "{ended:?}");
+}
+
+#[test]
+fn the_commit_that_costs_three_percent_is_named() {
+    let folder = directory();
+    let repository = folder.path();
+    make_repository(repository);
     let source = "engine/src/main.rs";
     for (subject, file, text) in [
         ("first", source, program(2_000)),

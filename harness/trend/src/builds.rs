@@ -11,11 +11,13 @@ use synod_process::progress::Progress;
 use synod_records::trend::Commit;
 
 /// What a replica is made of, from the top of the repository.
-const PRODUCT: [&str; 6] = [
+const PRODUCT: [&str; 8] = [
     ":/engine/src",
     ":/storage/src",
     ":/transport/src",
     ":/harness/node/src",
+    ":/harness/src/main.rs",
+    ":/.cargo",
     ":/Cargo.toml",
     ":/Cargo.lock",
 ];
@@ -88,15 +90,10 @@ impl Builds {
     /// All commits share one checkout, so that cargo compiles only what differs.
     fn build(&self, commit: &str, program: &Path) -> anyhow::Result<bool> {
         let checkout = self.folder.join("checkout");
+        let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
+        let top = top.trim_end();
         if !checkout.exists() {
-            let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
-            let clone = [
-                "clone",
-                "--shared",
-                "--no-checkout",
-                top.trim_end(),
-                "checkout",
-            ];
+            let clone = ["clone", "--shared", "--no-checkout", top, "checkout"];
             git(&self.folder, &clone)?;
         }
         // Without the flag, git would take the repository above a folder that is none.
@@ -114,7 +111,16 @@ impl Builds {
             "synod",
             "--target-dir",
         ]);
-        cargo.arg(&target).current_dir(&checkout);
+        cargo.arg(&target);
+        cargo
+            .arg("--manifest-path")
+            .arg(checkout.join("Cargo.toml"));
+        // Within the clone, cargo would give today's flags to every commit.
+        cargo.current_dir(Path::new(top).parent().unwrap_or(&checkout));
+        let flags = checkout.join(".cargo/config.toml");
+        if flags.exists() {
+            cargo.arg("--config").arg(flags);
+        }
         if !child::output(&mut cargo, Stderr::Shown)?.status.success() {
             return Ok(false);
         }
