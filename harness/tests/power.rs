@@ -247,3 +247,25 @@ fn a_run_that_ends_early_leaves_the_files_of_its_disks() {
         assert_ne!(files.map_or(0, Iterator::count), 0, "{stderr}");
     }
 }
+
+/// The simulated disks write to the frozen file system, so they can't end before it has thawed.
+#[test]
+#[ignore = "needs root, loop devices and FUSE; see CONTRIBUTING.md"]
+fn a_run_that_would_end_a_replica_on_a_frozen_disk_ends_itself() {
+    let _turn = one_at_a_time();
+    let out = directory();
+    let faults = [
+        "--fault",
+        "freeze 1 at 1s for 15s",
+        "--fault",
+        "kill 1 at 2s",
+    ];
+    let mut child = long_run(out.path(), &faults);
+    wait_until("the run ends", || {
+        child.try_wait().expect("our child").is_some()
+    });
+    let stderr = child.wait_with_output().expect("our child").stderr;
+    let stderr = String::from_utf8_lossy(&stderr);
+    assert!(stderr.contains("while its disk is frozen"), "{stderr}");
+    assert!(!is_mounted(out.path()), "{stderr}");
+}

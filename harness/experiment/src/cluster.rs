@@ -38,6 +38,7 @@ use synod_records::power_cut::Loss;
 use synod_transport::Client;
 
 use crate::experiment::Plan;
+use crate::fault::Fault;
 use crate::layout::Layout;
 use crate::loop_disks;
 use crate::power::PowerDisks;
@@ -78,6 +79,8 @@ pub struct Cluster<'a> {
     software: Software,
     site: Site,
     members: BTreeMap<ReplicaId, Running>,
+    /// Members whose disks take nothing.
+    frozen: RefCell<BTreeSet<ReplicaId>>,
     pub up: Up,
     pub observer: Observer,
     /// How the log is written, as far as the system tells.
@@ -88,6 +91,13 @@ impl Drop for Cluster<'_> {
     /// Simulated disks go right after this, and leave their files behind only if nobody has any open.
     fn drop(&mut self) {
         if self.site.power.is_some() {
+            // Nothing ends while it writes to a frozen disk.
+            if self.plan.faults.iter().any(Fault::freezes_disks) {
+                for id in self.ids() {
+                    // It fails where nothing is frozen.
+                    let _ = self.freeze(&[id], false);
+                }
+            }
             let deadline = Instant::now() + KILLED_MAX;
             for running in self.members.values_mut() {
                 running.process.kill_blocking(deadline);
@@ -111,6 +121,7 @@ impl<'a> Cluster<'a> {
             software,
             site,
             members: BTreeMap::new(),
+            frozen: RefCell::default(),
             up: Up::default(),
             backend: "its own".into(),
         };
@@ -313,8 +324,23 @@ impl<'a> Cluster<'a> {
     pub fn freeze(&self, ids: &[ReplicaId], frozen: bool) -> anyhow::Result<()> {
         for id in ids {
             loop_disks::freeze(&self.layout.frozen_path(*id), frozen)?;
+            match frozen {
+                true => self.frozen.borrow_mut().insert(*id),
+                false => self.frozen.borrow_mut().remove(id),
+            };
         }
         Ok(())
+    }
+
+    /// A process that writes to a frozen disk does not end, not even by SIGKILL.
+    pub fn expect_thawed(&self, ids: &[ReplicaId]) -> anyhow::Result<()> {
+        match ids.iter().find(|id| self.frozen.borrow().contains(id)) {
+            None => Ok(()),
+            Some(id) => anyhow::bail!(
+                "replica {} can't be ended while its disk is frozen: let the `freeze` end before this fault begins",
+                id.0
+            ),
+        }
     }
 
     /// What the kernel counts for one member.

@@ -113,6 +113,7 @@ impl FaultLane for ReplicaLane<'_, '_> {
         let mut replicas = self.scene.find(who).await?;
         let first = *replicas.first().context("there is a replica")?;
         if verb.ends_process() || *verb == Verb::BlockLog {
+            self.cluster.expect_thawed(&replicas)?;
             self.carry_counters(&replicas).await?;
         }
         let cluster = &mut *self.cluster;
