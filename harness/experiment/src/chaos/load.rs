@@ -18,7 +18,7 @@ use super::shared::Shared;
 use super::status_flood;
 use crate::cluster::Cluster;
 use crate::cluster::standing::Standings;
-use crate::injection::{Chaos, Injector};
+use crate::injection::{Chaos, Injector, converged};
 use crate::layout::Layout;
 use crate::links::Links;
 
@@ -39,7 +39,7 @@ pub struct Settled {
     pub backend: String,
     pub standings: Standings,
     pub clients: Vec<ClientTotals>,
-    /// Replicas that did not stop cleanly.
+    /// Replicas that did not recover, or did not stop cleanly.
     pub complaints: Vec<String>,
 }
 
@@ -65,8 +65,12 @@ impl Context<'_> {
         self.shared.begin(leader);
         let clients = self.load(cluster, links).await?;
         progress.step("the load has ended; waiting until all replicas have applied the same slots");
+        let all_vote = converged(cluster).await?;
         let standings = cluster.settle().await?;
-        let complaints = cluster.stop().await?;
+        let mut complaints = cluster.stop().await?;
+        if !all_vote {
+            complaints.push("a replica has not caught up, or has not got its vote back".into());
+        }
         cluster.fetch(progress).await?;
         Ok(Settled {
             backend: cluster.backend.clone(),
@@ -118,7 +122,7 @@ impl Context<'_> {
         };
         anyhow::ensure!(
             questions > 0,
-            "no replica answered a question about its status"
+            "no replica took a connection for questions about its status"
         );
         self.progress.step(&format!(
             "{} about the status asked beside the load",
