@@ -28,6 +28,9 @@ pub struct Measured {
     pub faults: Vec<FaultReport>,
     pub leader_changes: u64,
     pub clients: Vec<ClientTotals>,
+    /// In the history, with or without a reply.
+    pub operations: u64,
+    pub keys: u64,
     pub checked: Result<Checked, CheckError>,
     pub check_seconds: f64,
     pub verdict: Verdict,
@@ -46,9 +49,8 @@ pub fn result(
     let problems = problems(chaos, &occurred, &measured);
     let latency_us = timeline.latency();
     let sessions = measured.clients.iter().map(|end| end.accounts.len() as u64);
+    let linearizability = linearizability(&measured, latency_us.count);
     let verdict = measured.verdict;
-    let linearizability =
-        linearizability(measured.checked, latency_us.count, measured.check_seconds);
     ChaosResult {
         schema_version: SCHEMA_VERSION,
         experiment: Word::of(Experiment::Chaos),
@@ -143,27 +145,19 @@ fn replay(plan: &Plan, faults: &[FaultReport]) -> String {
     command_line::quoted(words.into_iter())
 }
 
-fn linearizability(
-    checked: Result<Checked, CheckError>,
-    answered: u64,
-    seconds: f64,
-) -> HistoryResult {
-    let (linearizable, checked, finding) = match checked {
-        Ok(checked) => (Some(true), checked, None),
-        Err(error @ CheckError::NotLinearizable(_)) => {
-            (Some(false), Checked::default(), Some(error.to_string()))
-        }
-        Err(error @ CheckError::TooHard { .. }) => {
-            (None, Checked::default(), Some(error.to_string()))
-        }
+fn linearizability(measured: &Measured, answered: u64) -> HistoryResult {
+    let linearizable = match measured.checked {
+        Ok(_) => Some(true),
+        Err(CheckError::NotLinearizable(_)) => Some(false),
+        Err(CheckError::TooHard { .. }) => None,
     };
     HistoryResult {
-        operations: checked.operations,
-        keys: checked.keys,
-        unknown: checked.operations.saturating_sub(answered),
+        operations: measured.operations,
+        keys: measured.keys,
+        unknown: measured.operations.saturating_sub(answered),
         linearizable,
-        finding,
-        seconds,
+        finding: measured.checked.as_ref().err().map(ToString::to_string),
+        seconds: measured.check_seconds,
     }
 }
 

@@ -1,5 +1,6 @@
 //! What is left of a run is written down, and checked from the clients' side and from the disks.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use anyhow::Context as _;
@@ -44,12 +45,16 @@ impl Context<'_> {
         let clients = accounts(&settled.clients);
         let evidence = evidence(&chaos.plan, layout, &settled.standings, clients);
         let (verdict, verify_seconds) = check(evidence, progress).await?;
+        let keys: BTreeSet<&[u8]> = history.iter().map(|it| &it.key[..]).collect();
+        let (operations, keys) = (history.len() as u64, keys.len() as u64);
         let (checked, check_seconds) = check_history(history, progress).await?;
         let measured = Measured {
             backend: settled.backend,
             faults,
             leader_changes: leader_changes(&leaders),
             clients: settled.clients,
+            operations,
+            keys,
             checked,
             check_seconds,
             verdict,
