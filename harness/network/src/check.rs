@@ -154,6 +154,12 @@ impl Link {
         let ms = impairment.delay_ms.get() + impairment.jitter_ms.get();
         Duration::from_secs_f64(0.2 + ms / 1e3) + impairment.queue().unwrap_or_default()
     }
+
+    /// How long so many bytes take at the rate of the link.
+    fn wire_ms(&self, bytes: usize) -> f64 {
+        let rate = self.impairment.mbit_per_s;
+        rate.map_or(0.0, |rate| bytes as f64 / (rate.get() * 125.0))
+    }
 }
 
 /// Of all links at once, with single packets that do not disturb each other.
@@ -184,40 +190,48 @@ fn delays(links: &[Link], probes: &[Probe]) -> anyhow::Result<Vec<Finding>> {
             .map(join)
             .collect::<anyhow::Result<Vec<_>>>()
     })?;
-    let mut findings = Vec::new();
-    for (link, outcome) in links.iter().zip(outcomes) {
-        let impairment = &link.impairment;
-        let mut add = |quantity, asked, found| {
-            findings.push(Finding::new(&link.name, quantity, asked, found));
-        };
-        if impairment.cut {
-            add(Quantity::LossPercent, 100.0, outcome.lost_percent());
-            continue;
-        }
-        let spread_ms = (outcome.delay_ms(0.9) - outcome.delay_ms(0.1)) / 0.8;
-        let (delay_ms, jitter_ms) = (impairment.delay_ms.get(), impairment.jitter_ms.get());
-        let found_ms = outcome.delay_ms(0.5) - jitter_ms / 2.0;
-        add(Quantity::DelayMs, delay_ms, found_ms);
-        if jitter_ms > 0.0 {
-            add(Quantity::JitterMs, jitter_ms, spread_ms);
-        }
-        if impairment.loss_percent.get() == 0.0 {
-            add(Quantity::LossPercent, 0.0, outcome.lost_percent());
-        }
-        if impairment.reorder_percent.get() > 0.0 {
-            let early = outcome
-                .delays_ms
-                .iter()
-                .filter(|delay| **delay < delay_ms / 2.0);
-            let share = 100.0 * early.count() as f64 / outcome.arrived.max(1) as f64;
-            add(
-                Quantity::ReorderPercent,
-                impairment.reorder_percent.get(),
-                share,
-            );
-        }
+    let each = links.iter().zip(&outcomes);
+    Ok(each
+        .flat_map(|(link, outcome)| judge_delays(link, outcome))
+        .collect())
+}
+
+fn judge_delays(link: &Link, outcome: &Outcome) -> Vec<Finding> {
+    let impairment = &link.impairment;
+    let finding = |quantity, asked, found| Finding::new(&link.name, quantity, asked, found);
+    if impairment.cut {
+        return vec![finding(
+            Quantity::LossPercent,
+            100.0,
+            outcome.lost_percent(),
+        )];
     }
-    Ok(findings)
+    let (delay_ms, jitter_ms) = (impairment.delay_ms.get(), impairment.jitter_ms.get());
+    let (arrived, wire_ms) = (
+        outcome.arrived.max(1) as f64,
+        link.wire_ms(PACKET_BYTES_MIN),
+    );
+    let reorder_percent = impairment.reorder_percent.get();
+    // Packets that overtake the others are the first ones, and say nothing about the delay.
+    let is_early = |delay: &&f64| reorder_percent > 0.0 && **delay - wire_ms < delay_ms / 2.0;
+    let early = outcome.delays_ms.iter().filter(is_early).count() as f64 / arrived;
+    let quantile_ms = |share: f64| outcome.delay_ms(early + share * (1.0 - early));
+    // Three standard errors of the median of an even spread.
+    let chance_ms = 1.5 * jitter_ms / (arrived * (1.0 - early)).max(1.0).sqrt();
+    let found_ms = quantile_ms(0.5) - jitter_ms / 2.0 - wire_ms;
+    let mut findings = vec![finding(Quantity::DelayMs, delay_ms, found_ms).allowing(chance_ms)];
+    if jitter_ms > 0.0 {
+        let spread_ms = (quantile_ms(0.9) - quantile_ms(0.1)) / 0.8;
+        findings.push(finding(Quantity::JitterMs, jitter_ms, spread_ms).allowing(chance_ms));
+    }
+    if impairment.loss_percent.get() == 0.0 {
+        findings.push(finding(Quantity::LossPercent, 0.0, outcome.lost_percent()));
+    }
+    if reorder_percent > 0.0 {
+        let share = finding(Quantity::ReorderPercent, reorder_percent, 100.0 * early);
+        findings.push(share.seen(arrived * reorder_percent / 100.0));
+    }
+    findings
 }
 
 /// What happens to some packets only: it takes many to see how often.
@@ -308,11 +322,12 @@ fn rate(
         ..Outcome::default()
     };
     let way_ms = impairment.delay_ms.get() + impairment.jitter_ms.get() / 2.0;
-    let queue_ms = full.delay_ms(0.5) - way_ms;
+    let wire_ms = link.wire_ms(packet_bytes);
+    let queue_ms = full.delay_ms(0.5) - way_ms - wire_ms;
     let asked_ms = queue.as_secs_f64() * 1e3;
     Ok(vec![
         Finding::new(&link.name, Quantity::MbitPerS, rate.get(), mbit_per_s),
-        Finding::new(&link.name, Quantity::QueueMs, asked_ms, queue_ms),
+        Finding::new(&link.name, Quantity::QueueMs, asked_ms, queue_ms).allowing(wire_ms),
     ])
 }
 
@@ -405,5 +420,42 @@ impl Report {
             );
         }
         text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_process::random::Random;
+
+    use super::*;
+
+    /// A link of 0.5 Mbit/s that does what is asked of it, but for `more_ms`.
+    fn passes(seed: u64, more_ms: f64) -> bool {
+        let asked = "delay_ms = 20\njitter_ms = 20\nreorder_percent = 5\nmbit_per_s = 0.5";
+        let link = Link {
+            name: String::new(),
+            from: Host::Replica(1),
+            to: Host::Replica(2),
+            impairment: toml::from_str(asked).expect("valid"),
+        };
+        let (mut random, wire_ms) = (Random::new(seed, 1), link.wire_ms(PACKET_BYTES_MIN));
+        let delays_ms = (0..DELAY_PACKETS).map(|_| match random.below(20) {
+            0 => wire_ms,
+            _ => wire_ms + 20.0 + more_ms + random.below(20_000) as f64 / 1e3,
+        });
+        let outcome = Outcome {
+            sent: DELAY_PACKETS,
+            arrived: DELAY_PACKETS,
+            delays_ms: delays_ms.collect(),
+            ..Outcome::default()
+        };
+        judge_delays(&link, &outcome).iter().all(|it| it.ok)
+    }
+
+    #[test]
+    fn chance_and_the_time_on_the_wire_fail_no_link_that_is_right() {
+        let passed = |more_ms| (0..100).filter(|seed| passes(*seed, more_ms)).count();
+        assert!(passed(0.0) >= 95, "{} of 100", passed(0.0));
+        assert_eq!(passed(3.0), 0);
     }
 }

@@ -52,8 +52,15 @@ impl Finding {
 
     /// Of something that was seen only `times`: chance alone moves its share by this much.
     #[must_use]
-    pub fn seen(mut self, times: f64) -> Finding {
-        self.tolerance = self.tolerance.max(3.0 * self.asked / times.sqrt());
+    pub fn seen(self, times: f64) -> Finding {
+        let chance = 3.0 * self.asked / times.sqrt();
+        self.allowing(chance)
+    }
+
+    /// With at least this tolerance.
+    #[must_use]
+    pub fn allowing(mut self, tolerance: f64) -> Finding {
+        self.tolerance = self.tolerance.max(tolerance);
         self.ok = (self.found - self.asked).abs() <= self.tolerance;
         self
     }
