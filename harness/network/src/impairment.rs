@@ -51,7 +51,9 @@ impl Impairment {
     /// The same link with a fault: whole percent and milliseconds, as faults have them.
     #[must_use]
     pub fn worsened(self, cut: bool, lost: u8, duplicated: u8, delay_ms: u64) -> Impairment {
-        let more = |usual: Percent, percent: u8| Percent::near(usual.get().max(percent.into()));
+        let more = |usual: Percent, percent: u8| {
+            Percent::near(usual.get() + f64::from(percent) * (1.0 - usual.get() / 100.0))
+        };
         let later = |usual: Milliseconds, more_ms: f64| Milliseconds::near(usual.get() + more_ms);
         let delay_ms = delay_ms as f64;
         Impairment {
@@ -130,6 +132,12 @@ mod tests {
             let expected = expected_ms.map(Duration::from_millis);
             assert_eq!(read(text).queue(), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn a_fault_loses_its_share_of_what_the_link_would_let_through() {
+        let worse = read("loss_percent = 50").worsened(false, 10, 0, 0);
+        assert_eq!(worse, read("loss_percent = 55"));
     }
 
     #[test]
