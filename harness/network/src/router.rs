@@ -155,10 +155,14 @@ impl Router {
         };
         let link = from * self.hosts.len() + to;
         self.links[link].enter(now, &train, arrivals);
+        let held_by = self.links[link].held.then_some(link);
         for Arrival { packets, due } in arrivals.drain(..) {
-            if due <= now && packets.len() == train.packets() {
+            if held_by.is_none() && due <= now && packets.len() == train.packets() {
                 self.hand_in(to, bytes);
-            } else if !self.delayed.add(due, link, to, train.cut(bytes, &packets)) {
+            } else if !self
+                .delayed
+                .add(due, held_by, to, train.cut(bytes, &packets))
+            {
                 self.links[link].counts.refused += packets.len() as u64;
             }
         }

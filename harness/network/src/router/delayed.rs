@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-use super::link::{HELD, Nanoseconds};
+use super::link::Nanoseconds;
 
 /// Half a second at 8 Gbit/s. What comes beyond is refused and counted.
 const BYTES_MAX: usize = 512 << 20;
@@ -27,8 +27,14 @@ struct Packet {
 }
 
 impl Delayed {
-    /// Returns whether there was room.
-    pub fn add(&mut self, due: Nanoseconds, link: usize, to: usize, bytes: Vec<u8>) -> bool {
+    /// Returns whether there was room. A packet that is `held_by` a link also waits until that is released.
+    pub fn add(
+        &mut self,
+        due: Nanoseconds,
+        held_by: Option<usize>,
+        to: usize,
+        bytes: Vec<u8>,
+    ) -> bool {
         if self.bytes + bytes.len() > BYTES_MAX {
             return false;
         }
@@ -40,17 +46,20 @@ impl Delayed {
             to,
             bytes,
         };
-        match due {
-            HELD => self.held.push((link, packet)),
-            _ => self.packets.push(packet),
+        match held_by {
+            Some(link) => self.held.push((link, packet)),
+            None => self.packets.push(packet),
         }
         true
     }
 
-    /// What this link held back is due now.
+    /// What this link held back is due now, or when it would have been anyway.
     pub fn release(&mut self, link: usize, now: Nanoseconds) {
         let released = self.held.extract_if(.., |(held, _)| *held == link);
-        let released = released.map(|(_, packet)| Packet { due: now, ..packet });
+        let released = released.map(|(_, packet)| Packet {
+            due: packet.due.max(now),
+            ..packet
+        });
         self.packets.extend(released);
     }
 
@@ -96,7 +105,7 @@ mod tests {
     fn packets_leave_when_they_are_due_and_in_order() {
         let mut delayed = Delayed::default();
         for (due, name) in [(30, 1), (10, 2), (30, 3), (20, 4)] {
-            assert!(delayed.add(due, 0, 0, vec![name]));
+            assert!(delayed.add(due, None, 0, vec![name]));
         }
         assert!(delayed.take(9).is_none());
         let taken: Vec<u8> = std::iter::from_fn(|| delayed.take(30))
@@ -104,14 +113,20 @@ mod tests {
             .collect();
         assert_eq!(taken, [2, 4, 1, 3]);
         assert_eq!((delayed.bytes, delayed.next_due()), (0, None));
-        assert!(!delayed.add(1, 0, 0, vec![0; BYTES_MAX + 1]));
+        assert!(!delayed.add(1, None, 0, vec![0; BYTES_MAX + 1]));
     }
 
     #[test]
     fn what_a_link_holds_arrives_when_it_is_released() {
         let mut delayed = Delayed::default();
-        for (due, link, name) in [(HELD, 1, 1), (HELD, 2, 2), (HELD, 1, 3), (5, 1, 4)] {
-            assert!(delayed.add(due, link, 0, vec![name]));
+        let held = [
+            (1, Some(1), 1),
+            (2, Some(2), 2),
+            (3, Some(1), 3),
+            (15, Some(1), 5),
+        ];
+        for (due, held_by, name) in held.into_iter().chain([(5, None, 4)]) {
+            assert!(delayed.add(due, held_by, 0, vec![name]));
         }
         let mut take = |now| -> Vec<u8> {
             delayed.release(1, now);
@@ -120,7 +135,7 @@ mod tests {
                 .collect()
         };
         assert_eq!(take(10), [4, 1, 3]);
-        assert_eq!(take(20), [0; 0]);
+        assert_eq!(take(20), [5]);
         assert_eq!(delayed.bytes, 1);
     }
 }

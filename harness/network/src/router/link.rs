@@ -52,12 +52,9 @@ pub struct Counts {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrival {
     pub packets: Range<usize>,
-    /// [`HELD`]: nobody knows yet.
+    /// Unless the link holds them back for longer.
     pub due: Nanoseconds,
 }
-
-/// When packets are due that a link holds back.
-pub const HELD: Nanoseconds = Nanoseconds::MAX;
 
 impl Link {
     pub fn new(random: Random) -> Link {
@@ -155,10 +152,10 @@ impl Link {
             duplicate_percent,
             ..
         } = self.impairment;
-        let due = if self.held {
+        if self.held {
             self.counts.held += packets.len() as u64;
-            HELD
-        } else if self.happens(reorder_percent.get()) {
+        }
+        let due = if self.happens(reorder_percent.get()) {
             self.counts.reordered += 1;
             sent
         } else {
