@@ -22,7 +22,8 @@
 //!   ([`Verdict::vouched`] counts them). A client's commands above that number must be in the replay. So a command that
 //!   was lost before the snapshot and still counted by the session table of every replica would go unnoticed; a run
 //!   in which one log remains whole, and the simulator at any length, would show it.
-//! - *not checked* are the values in a snapshot, but for the hash and for what later replies depend on.
+//! - *not checked* are the values in a snapshot, but for the hash and for what later replies depend on. Nor is the state of a
+//!   replica that stopped before the replay begins.
 //!
 //! Absent: the engine. Nothing of it is used but its formats, so that a mistake there is not repeated here. Begin with
 //! [`check`].
@@ -103,7 +104,9 @@ pub fn check(evidence: &Evidence, progress: &mut dyn FnMut(&str)) -> anyhow::Res
     let census = Census::take(&tables, evidence.quorum, &mut verdict);
     let start = start(evidence, &census, &kept)?;
     verdict.from_slot = start.slot.0 + 1;
-    verdict.snapshots = kept.iter().filter(|kept| kept.slot >= start.slot).count() as u64;
+    let replayed = start.slot..=evidence.commit_index;
+    let compared = kept.iter().filter(|kept| replayed.contains(&kept.slot));
+    verdict.snapshots = compared.count() as u64;
     progress(&format!(
         "replaying {} slots in order",
         evidence.commit_index.0.saturating_sub(start.slot.0)

@@ -105,6 +105,7 @@ fn a_snapshot_that_was_taken_after_the_run_vouches_for_nothing() {
     let verdict = verdict(vec![Disk { snapshots, log }], 6).unwrap();
     assert!(verdict.is_clean(), "{:?}", verdict.findings);
     assert_eq!((verdict.executed, verdict.vouched), (6, 0));
+    assert_eq!(verdict.snapshots, 0);
 }
 
 #[test]
