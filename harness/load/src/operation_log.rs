@@ -216,6 +216,10 @@ impl OperationRecorder {
         let Some(reply) = reply.flatten() else {
             anyhow::bail!("the reply to command {number} is none of a key-value store");
         };
+        anyhow::ensure!(
+            reply != KvReply::Malformed,
+            "command {number} is well-formed, and a replica calls it malformed"
+        );
         // What is lost of a long frame leaves the outcome unknown.
         let Some(reply) = reply_of(reply) else {
             return Ok(());
@@ -356,6 +360,16 @@ mod tests {
             operations.in_flight = None;
         }
         assert!(reads > 50 && writes > 50, "{reads} and {writes}");
+    }
+
+    #[test]
+    fn to_call_a_command_malformed_is_a_wrong_answer() {
+        let (mut log, mut operations) = (OperationLog::default(), OperationRecorder::new(1, 1));
+        operations.next(Kind::Any, 2, 1, &mut log).unwrap();
+        let mut store = Machine::new(MachineChoice::Kv);
+        store.begin_request();
+        let noted = operations.note(&replies(2, &store.apply(&[])), 2, &mut log);
+        assert!(noted.unwrap_err().to_string().contains("malformed"));
     }
 
     #[test]
