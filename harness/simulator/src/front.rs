@@ -6,7 +6,8 @@ mod partitions;
 mod progress;
 mod text;
 
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::distribution::{Distribution, QUANTILES};
@@ -238,12 +239,21 @@ pub fn run(request: &Request, out: &mut dyn Write, note: &dyn Fn(&str)) -> io::R
 
 fn run_traced(request: &Request, seed: u64, note: &dyn Fn(&str)) -> u8 {
     let bounds = request.bounds();
+    // A thread that has panicked never flushes, and its last lines matter most.
+    let out = Arc::new(Mutex::new(BufWriter::new(io::stdout())));
+    let shared = Arc::clone(&out);
     let outcome = isolated(move || {
-        let mut out = std::io::BufWriter::new(io::stdout());
         // A reader that has gone away (`| head`) ends the trace, but not the simulation.
-        let sink = move |line: &str| writeln!(out, "{line}").unwrap_or_default();
+        let sink = move |line: &str| {
+            if let Ok(mut out) = shared.lock() {
+                writeln!(out, "{line}").unwrap_or_default();
+            }
+        };
         simulate(Plan::draw(seed, &bounds), Honest, Trace::to(Box::new(sink)))
     });
+    if let Ok(mut out) = out.lock() {
+        out.flush().unwrap_or_default();
+    }
     match outcome {
         Ok(_) => 0,
         Err(violation) => {
