@@ -18,6 +18,8 @@ use crate::random::Random;
 
 /// Unanswered queries of a client at most.
 const OUTSTANDING_MAX: usize = 16;
+/// So many probes are remembered. A leader that was paused answers them seconds later, and those answers matter most.
+const PROBES_KEPT_MAX: usize = 4_096;
 /// Queries submitted at once at most.
 const RUN_MAX: u64 = 3;
 /// Of a thousand runs, so many go past the session.
@@ -171,7 +173,7 @@ impl Reader {
         self.probe = first.plus(count);
         let asked = asked(now, mode, first, keys);
         self.probes.extend(asked.map(|asked| (asked.number, asked)));
-        while self.probes.len() > OUTSTANDING_MAX {
+        while self.probes.len() > PROBES_KEPT_MAX {
             self.probes.pop_first();
         }
         let queries = ClientMessage::Queries(Queries {
@@ -348,6 +350,25 @@ mod tests {
             model.execute(slot, value);
         }
         (agreement, model)
+    }
+
+    #[test]
+    fn a_late_answer_to_a_probe_is_checked() {
+        let (agreement, model) = log();
+        let mut reader = Reader::new(1, 1, Random::new(1, 1));
+        for _ in 0..100 {
+            reader.probe(31, ReadMode::Quorum);
+        }
+        let stale = Answers {
+            token: reader.token,
+            first: CommandNumber(1),
+            count: 1,
+            applied: Slot(2),
+            through: Slot(2),
+            replies: [&1u32.to_le_bytes()[..], NOT_FOUND].concat().into(),
+        };
+        let checked = reader.check_probed(40, &stale, &agreement, &model);
+        assert_eq!(checked.map_err(|it| it.property), Err(LINEARIZABLE));
     }
 
     #[test]
