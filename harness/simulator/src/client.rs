@@ -12,7 +12,7 @@ use synod_engine::machine::kv::KvCommand;
 use synod_engine::wire::client::{ClientMessage, Replies, ServerMessage};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::checker::{Agreement, LINEARIZABLE, Model, Violation};
+use crate::checker::{Agreement, HELD, LINEARIZABLE, Model, Violation};
 use crate::random::Random;
 use crate::reader::{Reader, mode_of};
 use crate::repeats::SentCommands;
@@ -45,6 +45,8 @@ pub struct Client {
     /// The last request sent, and the number after the highest one ever sent.
     last_request: Option<Bytes>,
     sent_end: CommandNumber,
+    /// Replicas have said that all of them hold the commands of this session below this one.
+    held_end: CommandNumber,
     /// Unique for each command of this client.
     serial: u64,
     /// The last value written, which a compare-and-swap expects.
@@ -89,6 +91,7 @@ impl Client {
             sent_before: None,
             last_request: None,
             sent_end: CommandNumber(1),
+            held_end: CommandNumber(1),
             serial: 0,
             last_value: None,
             reader: None,
@@ -160,6 +163,7 @@ impl Client {
         }
         self.last_request = None;
         self.sent_end = CommandNumber(1);
+        self.held_end = CommandNumber(1);
         for replica in (1..=self.replicas).map(ReplicaId) {
             if self.connection(replica).is_some() {
                 self.session.on_connected(Time(now), replica);
@@ -305,6 +309,11 @@ impl Client {
             self.sent
                 .get_or_insert_with(|| SentCommands::new(session, token));
         }
+        if let ServerMessage::Held { session, end, .. } = message
+            && Some(session) == self.session_id
+        {
+            self.held_end = self.held_end.max(end);
+        }
         if let ServerMessage::Answers(answers) = &message
             && let Some(reader) = &mut self.reader
             && reader.is_probed(answers)
@@ -331,8 +340,15 @@ impl Client {
                     checked += u64::from(replies.count);
                     self.check_replies(now, &replies, agreement, model)?;
                 }
-                // The world has checked it.
-                Event::Held { .. } => {}
+                // The world has checked what the replicas said.
+                Event::Held { end } if end <= self.held_end => {}
+                Event::Held { end } => {
+                    let what = format!(
+                        "client {} takes all below {end:?} for held, which no replica said",
+                        self.index
+                    );
+                    return Err(Violation::new(HELD, what));
+                }
                 // The reply may still arrive, and the client keeps waiting for it.
                 Event::TimedOut { .. } => {}
                 Event::Answers(answers) => {
