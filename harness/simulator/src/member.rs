@@ -238,10 +238,9 @@ impl<S: Seams> Member<S> {
         }
         let mut done = running.done.borrow_mut();
         model.check_applied(self.id, running.position, &done)?;
-        let news = !done.is_empty();
         running.position += done.len();
         done.clear();
-        if news && !running.misapplies {
+        if !running.misapplies {
             let state = running.driver.state();
             let hash = state.machine.hash();
             model.check_state(self.id, state.applied(), running.position, hash)?;
