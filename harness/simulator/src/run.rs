@@ -89,20 +89,7 @@ fn converge<S: Seams>(
     if world.plan.leases {
         fetching += crate::leases::WAIT_NS_MAX;
     }
-    wait(
-        world,
-        LEADER_WITHIN_TIMEOUTS * timeout + fetching,
-        |world| {
-            let serving = world
-                .serving()
-                .is_some_and(|leader| working.contains(leader));
-            if serving {
-                Ok(())
-            } else {
-                Err("no leader serves".to_string())
-            }
-        },
-    )?;
+    wait_for_leader(world, working, fetching)?;
     outcome.leader_millitimeouts = (world.now - healed_at) * 1_000 / timeout;
     wait(
         world,
@@ -132,6 +119,18 @@ fn converge<S: Seams>(
     )?;
     outcome.converged_millitimeouts = (world.now - healed_at) * 1_000 / timeout;
     Ok(())
+}
+
+fn wait_for_leader<S: Seams>(
+    world: &mut World<S>,
+    working: ReplicaSet,
+    fetching_ns: u64,
+) -> Result<(), Violation> {
+    let within = LEADER_WITHIN_TIMEOUTS * world.plan.timers.election_timeout_ns + fetching_ns;
+    wait(world, within, |world| match world.serving() {
+        Some(leader) if working.contains(leader) => Ok(()),
+        Some(_) | None => Err("no leader serves".to_string()),
+    })
 }
 
 /// A replica that promised a higher ballot in the storm cannot follow a leader that it was not needed for. That leader has to
@@ -167,13 +166,20 @@ fn keep_leader<S: Seams>(world: &mut World<S>, working: ReplicaSet) -> Result<()
         each.map(|replica| world.counter(replica, metric)).sum()
     };
     let unasked = |world: &World<S>| {
-        let asked = 2 * count(world, metrics::TRANSFERS);
+        let handovers = match world.plan.preferred_leader {
+            Some(_) => count(world, metrics::TRANSFERS),
+            // The last of the storm may still make a leader give way.
+            None => count(world, metrics::DISK_HANDOVERS) + count(world, metrics::LINK_HANDOVERS),
+        };
+        let asked = 2 * handovers;
         count(world, metrics::LEADERSHIPS) as i64 - asked as i64
     };
     let (before, from) = (unasked(world), world.now);
     let kept_ns = KEPT_FOR_TIMEOUTS * world.plan.timers.election_timeout_ns;
     let_callers_in(world, working)?;
     world.run_to(world.plan.virtual_ns.max(from + kept_ns))?;
+    // A leader that is lost and never replaced causes no election.
+    wait_for_leader(world, working, 0)?;
     let more = unasked(world) - before;
     if more > 0 {
         let within = world.now - from;
