@@ -6,6 +6,7 @@
 
 mod open_parts;
 mod ready;
+mod room;
 
 use std::collections::{HashSet, VecDeque};
 
@@ -23,6 +24,7 @@ use crate::wire::client::{
 
 pub use open_parts::OpenParts;
 use ready::ReadyQueries;
+use room::Room;
 
 /// Once the queries that wait cost this much, clients are refused as busy. The last run may exceed it.
 pub const QUERIES_WAITING_BYTES_MAX: usize = 16 << 20;
@@ -30,9 +32,10 @@ pub const QUERIES_WAITING_BYTES_MAX: usize = 16 << 20;
 pub const QUERY_COST_BYTES: usize = 32;
 /// The least that a run costs. It has an entry in a queue, and each of the queues keeps the room that it once needed.
 const RUN_COST_BYTES_MIN: usize = 256;
-/// The memory of the three long queues themselves, and of the lists of ready runs.
-pub(crate) const QUERY_QUEUES_BYTES_MAX: usize =
-    4 * (QUERIES_WAITING_BYTES_MAX / RUN_COST_BYTES_MIN) * size_of::<(Following, Run)>();
+/// The memory of the three long queues themselves, of the lists of ready runs, and of the table of who has them.
+pub(crate) const QUERY_QUEUES_BYTES_MAX: usize = 4
+    * (QUERIES_WAITING_BYTES_MAX / RUN_COST_BYTES_MIN)
+    * (size_of::<(Following, Run)>() + size_of::<(ClientId, usize)>());
 /// Queries answered in one turn, which takes about a millisecond. The others wait for the next one, and heartbeats leave in
 /// between.
 pub const QUERIES_PER_TURN_MAX: u32 = 8_192;
@@ -62,8 +65,7 @@ pub struct QueryQueue {
     following: VecDeque<(Following, Run)>,
     /// Those that may be answered now.
     ready: ReadyQueries,
-    /// What they all cost.
-    bytes: usize,
+    room: Room,
     /// In which frames are built.
     buffer: Vec<u8>,
     /// Statistics.
@@ -125,16 +127,15 @@ struct Run {
 
 impl QueryQueue {
     /// Takes queries in, or refuses them if too many wait. Their own length does not count, or a crowd of short runs would take
-    /// all room before there is enough for a long one. A client may have as much ready as there is room left, so that a slow one leaves some.
+    /// all room before there is enough for a long one.
     pub fn push(&mut self, client: ClientId, queries: Queries, wait: Wait) -> Result<(), Bytes> {
-        let room = QUERIES_WAITING_BYTES_MAX.saturating_sub(self.bytes);
-        if self.bytes >= room && self.ready.bytes_of(client) >= room {
+        if !self.room.is_open_to(client) {
             let retry_after_us = RETRY_US;
             return Err(self.refuse(&queries, Reason::Busy { retry_after_us }));
         }
         let bytes = queries.queries.len() + queries.count as usize * QUERY_COST_BYTES;
         let bytes = bytes.max(RUN_COST_BYTES_MIN);
-        self.bytes += bytes;
+        self.room.take(client, bytes);
         let run = Run {
             client,
             queries,
@@ -217,7 +218,7 @@ impl QueryQueue {
 
     /// Forgets the queries of a client that could be answered now. The others are few, or wait only for a moment.
     pub fn client_gone(&mut self, client: ClientId) {
-        self.bytes -= self.ready.remove(client);
+        self.room.give_back(client, self.ready.remove(client));
     }
 
     /// Answers what may be answered now, as far as one turn goes.
@@ -241,7 +242,7 @@ impl QueryQueue {
             let (frame, bytes) =
                 answer_first(&mut front.queries, count_max, state, through, buffer);
             let (client, rest) = (front.client, front.queries.count);
-            self.bytes -= self.ready.advance();
+            self.room.give_back(client, self.ready.advance());
             let answered = before - rest;
             self.counters.answered += u64::from(answered);
             self.counters.stale += match mode {
@@ -296,7 +297,7 @@ impl QueryQueue {
                 self.deferring.insert(whose);
                 self.deferred.push_back(run);
             } else {
-                self.bytes -= run.bytes;
+                self.room.give_back(run.client, run.bytes);
             }
         }
     }
@@ -314,7 +315,7 @@ impl QueryQueue {
             .chain(unconfirmed)
             .collect::<Vec<_>>()
         {
-            self.bytes -= run.bytes;
+            self.room.give_back(run.client, run.bytes);
             send(run.client, self.refuse(&run.queries, Reason::NotLeader));
         }
     }
@@ -329,7 +330,7 @@ impl QueryQueue {
         let is_late =
             |(following, _): &(Following, Run)| now.since(following.since) >= patience_ns();
         while let Some((_, run)) = pop_if(&mut self.following, is_late) {
-            self.bytes -= run.bytes;
+            self.room.give_back(run.client, run.bytes);
             send(run.client, self.refuse(&run.queries, Reason::NotCurrent));
         }
     }

@@ -26,8 +26,6 @@ pub(super) struct ReadyQueries {
 struct Line {
     /// Oldest first. Unlike a queue, a list does not keep the room that it once needed.
     runs: LinkedList<Run>,
-    /// What they cost.
-    bytes: usize,
     postponed_at: Option<Time>,
 }
 
@@ -37,12 +35,7 @@ impl ReadyQueries {
         if line.runs.is_empty() {
             self.turns.push_back(run.client);
         }
-        line.bytes += run.bytes;
         line.runs.push_back(run);
-    }
-
-    pub fn bytes_of(&self, client: ClientId) -> usize {
-        self.lines.get(&client).map_or(0, |line| line.bytes)
     }
 
     pub fn is_due(&self) -> bool {
@@ -93,18 +86,17 @@ impl ReadyQueries {
             Some(run) if run.queries.count == 0 => line.runs.pop_front(),
             _ => None,
         };
-        let freed = finished.map_or(0, |run| run.bytes);
-        line.bytes -= freed;
         if line.runs.is_empty() {
             self.lines.remove(&client);
         } else {
             self.turns.push_back(client);
         }
-        freed
+        finished.map_or(0, |run| run.bytes)
     }
 
     /// Removes the runs of a client, and returns the room that this frees.
     pub fn remove(&mut self, client: ClientId) -> usize {
-        self.lines.remove(&client).map_or(0, |line| line.bytes)
+        let line = self.lines.remove(&client).unwrap_or_default();
+        line.runs.iter().map(|run| run.bytes).sum()
     }
 }

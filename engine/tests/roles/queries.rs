@@ -284,7 +284,8 @@ fn only_so_many_queries_wait_and_the_others_are_told_to_come_back() {
     let mut lone = Lone::established();
     let run = vec![KvCommand::Get { key: b"" }; 10_000];
     let cost = run.len() * (QUERY_COST_BYTES + 7);
-    let room = QUERIES_WAITING_BYTES_MAX.div_ceil(cost);
+    // The other half is left to other clients.
+    let room = (QUERIES_WAITING_BYTES_MAX / 2).div_ceil(cost);
     let messages = (0..room + 3).map(|_| queries(1, &run)).collect();
     let answers = lone.turn(messages);
     let busy = answers.iter().filter(|answer| {
@@ -295,13 +296,30 @@ fn only_so_many_queries_wait_and_the_others_are_told_to_come_back() {
 }
 
 #[test]
+fn a_burst_that_waits_for_a_quorum_leaves_room_to_other_clients() {
+    let ClientMessage::Queries(run) = queries(1, &vec![KvCommand::Get { key: b"" }; 10_000]) else {
+        unreachable!("it makes queries");
+    };
+    let (mut queue, ballot) = (QueryQueue::default(), ballot(1, 1));
+    let wait = Wait::Confirmation(Confirmation { ballot, number: 1 });
+    let fill = |queue: &mut QueryQueue, client| {
+        let mut push = || queue.push(ClientId(client), run.clone(), wait).ok();
+        std::iter::from_fn(&mut push).count()
+    };
+    let taken = [1, 2, 3].map(|client| fill(&mut queue, client));
+    assert_eq!(taken, [22, 11, 6]);
+    queue.give_up(|_, _| ());
+    assert_eq!(fill(&mut queue, 1), 22, "all room is given back");
+}
+
+#[test]
 fn a_long_run_of_queries_gets_in_whenever_a_short_one_would() {
     let mut lone = Lone::established();
     let key = [7; 1_000];
     let short = vec![KvCommand::Get { key: &key }; 10];
     let long = vec![KvCommand::Get { key: &key }; 400];
     let cost = short.len() * (QUERY_COST_BYTES + 7 + key.len());
-    let crowd = (1..QUERIES_WAITING_BYTES_MAX / cost).map(|_| queries(1, &short));
+    let crowd = (1..QUERIES_WAITING_BYTES_MAX / 2 / cost).map(|_| queries(1, &short));
     let last = [queries(1, &long), queries(1, &short)];
     lone.turn(crowd.chain(last).collect());
     assert_eq!(lone.count(metrics::QUERIES_REFUSED), short.len() as u64);

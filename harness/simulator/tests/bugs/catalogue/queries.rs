@@ -131,7 +131,7 @@ pub const BUGS: &[Bug] = &[
                 name: "only_so_many_queries_wait_and_the_others_are_told_to_come_back",
             },
         ),
-        &[edit(QUEUE, "self.bytes += «bytes»;", "0")],
+        &[edit(QUEUE, "self.room.take(client, «bytes»);", "0")],
     ),
     Bug::tested(
         "one client's answers come first",
