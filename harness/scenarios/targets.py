@@ -19,6 +19,7 @@ import argparse
 import functools
 import itertools
 import json
+import math
 import pathlib
 import shutil
 import statistics
@@ -178,14 +179,15 @@ def narrow(runs):
     """Three times what the links carry. That the rate is not held is the point of it, and no failure."""
     before = len(runs.failures)
     payload, packet = 1024, 1500
-    result = runs.run(["--network", "narrow", "--rate", 3000, "--payload", payload], seconds=60)
+    capacity = 10e6 / 8 / payload
+    result = runs.run(["--network", "narrow", "--rate", math.ceil(3 * capacity), "--payload", payload], seconds=60)
     runs.excuse_rate(before)
     counters = result["replica_counters"]
     # By QUIC, and by the leader, which sends each value to two followers.
     resent = counters["link_lost_packets"] * packet / counters["data_sent_bytes"] + counters["accepts_resent"] / (2 * counters["proposals"])
     return {
         "elections": at_most(0, result["elections"]),
-        "goodput / capacity": at_least(0.9, throughput(result) * payload / (10e6 / 8)),
+        "goodput / capacity": at_least(0.9, throughput(result) / capacity),
         "p99 of admitted, s": at_most(1, p99(result) / 1e6),
         "resent bytes, %": at_most(1, 100 * resent),
         "heartbeats after 150 ms of silence": at_most(0, counters["heartbeats_late"]),

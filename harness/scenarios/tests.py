@@ -145,5 +145,14 @@ class Programs(unittest.TestCase):
                 self.assertIn("usage", done.stdout)
 
 
+class Faults(unittest.TestCase):
+    """Each of these was wrong once."""
+
+    def test_a_narrow_link_is_offered_three_times_its_capacity(self):
+        made_up = MadeUpRuns(lambda _: {"replica_counters": {**RECORDED["replica_counters"], "heartbeats_late": 0}})
+        targets.narrow(made_up)
+        self.assertGreaterEqual(made_up.asked[0]["--rate"] * 1024 * 8, 3 * 10e6)
+
+
 if __name__ == "__main__":
     unittest.main()
