@@ -75,6 +75,9 @@ class Runs:
         while stolen(attempts[-1]) > self.stolen_max and time.monotonic() < until:
             attempts.append(self.call(command, seconds))
         self.failures += [problem for attempt in attempts for problem in problems(attempt)]
+        if any(problem.startswith("incomplete") for attempt in attempts for problem in attempt["problems"]):
+            # Its counters are zeros, which would meet many targets.
+            raise SystemExit("\n".join(self.failures))
         self.discarded += len(attempts) - 1
         return min(attempts, key=stolen)
 

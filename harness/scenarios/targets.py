@@ -23,7 +23,6 @@ import math
 import pathlib
 import shutil
 import statistics
-import subprocess
 import sys
 
 sys.dont_write_bytecode = True
@@ -460,13 +459,16 @@ def main():
     arguments.out.mkdir(parents=True, exist_ok=True)
     path = arguments.out / "targets.json"
     report = json.loads(path.read_text()) if path.exists() else {"schema_version": 1, "rows": []}
-    unfinished = report["unfinished"] = {}
+    unfinished = report.setdefault("unfinished", {})
     for name, title, _, way in rows:
+        # Whatever becomes of this attempt, it takes the place of an earlier one.
+        unfinished.pop(name, None)
+        report["rows"] = [row for row in report["rows"] if row["name"] != name]
         try:
             report["rows"] = with_row(report["rows"], measure(name, title, way, arguments))
-        except (SystemExit, subprocess.TimeoutExpired) as error:
+        except (SystemExit, Exception) as error:
             # Nobody watches for hours, and the other rows may well work.
-            unfinished[name] = str(error).strip()
+            unfinished[name] = str(error).strip() if isinstance(error, SystemExit) else repr(error)
             print(f"{name} is left out: {error}", file=sys.stderr, flush=True)
         path.write_text(json.dumps(report, indent=2) + "\n")
     if report["rows"]:

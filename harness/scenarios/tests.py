@@ -5,11 +5,15 @@
 """
 
 import argparse
+import contextlib
+import io
 import json
 import pathlib
 import subprocess
 import sys
+import tempfile
 import unittest
+from unittest import mock
 
 sys.dont_write_bytecode = True
 import pairs
@@ -152,6 +156,19 @@ class Faults(unittest.TestCase):
         made_up = MadeUpRuns(lambda _: {"replica_counters": {**RECORDED["replica_counters"], "heartbeats_late": 0}})
         targets.narrow(made_up)
         self.assertGreaterEqual(made_up.asked[0]["--rate"] * 1024 * 8, 3 * 10e6)
+
+    def test_an_incomplete_run_gives_no_figure(self):
+        with self.assertRaisesRegex(SystemExit, "replica 2"):
+            MadeUpRuns(lambda _: {"problems": ["incomplete: replica 2 ended"]}).run([])
+
+    def test_an_unfinished_row_is_remembered(self):
+        with tempfile.TemporaryDirectory() as out, mock.patch.object(targets, "measure", side_effect=KeyError("slots")):
+            for row in ("kills", "calm"):
+                with mock.patch.object(sys, "argv", ["", "--only", row, "--out", out, "--synod", sys.executable]):
+                    with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
+                        self.assertEqual(targets.main(), 1)
+            report = json.loads(pathlib.Path(out, "targets.json").read_text())
+        self.assertEqual(set(report["unfinished"]), {"kills", "calm"})
 
 
 if __name__ == "__main__":
