@@ -99,12 +99,8 @@ def probes(runs):
 def greedy(runs):
     """One client with 4,096 commands in flight, beside 255 that have one each.
     Ten pauses of the machine in a second hit more than a hundredth of the commands, and then decide the p99. It takes ten times as many to reach the p90."""
-    tails = {0: [], 4096: []}
-    for _ in range(runs.arguments.repeat):
-        for commands, found in tails.items():
-            beside = ["--greedy", commands] if commands else []
-            found.append(runs.run([*own_connections(255, 255), *beside], seconds=3, warmup=1))
-    alone, beside = tails.values()
+    light = own_connections(255, 255)
+    alone, beside = runs.of_each([light, [*light, "--greedy", 4096]], seconds=3, warmup=1)
     return {
         "p99 of the others / alone": at_most(1.5, median(beside, p99) / median(alone, p99)),
         "p90 of the others / alone": summary(ratios(beside, alone, lambda result: result["latency_us"]["p90"])),

@@ -89,6 +89,10 @@ class Runs:
         """A list of results for each subject."""
         return self.in_turns([functools.partial(self.run, flags, subject, **times) for subject in subjects])
 
+    def of_each(self, all_flags, **times):
+        """A list of results of Synod for each list of flags."""
+        return self.in_turns([functools.partial(self.run, flags, **times) for flags in all_flags])
+
     def several_in_prepared_files(self, flags, subjects):
         """Like `several`. The log of a library only grows, and files that it makes beside the load slow it down. As soon as one does,
         all begin anew with shorter runs."""
@@ -105,11 +109,12 @@ class Runs:
                 return self.in_turns([functools.partial(run, subject, length) for subject in subjects])
 
     def in_turns(self, ways):
-        """A list of results for each of these functions. They take turns, and each round begins with another one."""
+        """A list of results for each of these functions. They take turns, and each round begins with another one. Every other round
+        goes backwards, because a run may suffer from the one before it."""
         results = [[] for _ in ways]
         for nth in range(self.arguments.repeat):
             for at in range(len(ways)):
-                which = (nth + at) % len(ways)
+                which = (nth + (-at if nth % 2 else at)) % len(ways)
                 results[which].append(ways[which]())
         return results
 

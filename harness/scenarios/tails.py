@@ -86,12 +86,8 @@ def longest_of_intervals_ms(runs, result):
 def beginning(runs):
     """Spikes of the first ten seconds, also with fewer syncs, with only the log files that a new replica has, and without a cluster."""
     rate, times = peak(runs) // 2, {"seconds": 10, "warmup": 0}
-    usual, lingered, unprepared, alone = [], [], [], []
-    for _ in range(runs.arguments.repeat):
-        usual.append(runs.run(["--rate", rate], **times))
-        lingered.append(runs.run(["--rate", rate, "--linger", 1000], **times))
-        unprepared.append(runs.run(["--rate", rate, "--segment-mib", 64], **times))
-        alone.append(disk_alone(runs, rate, 10))
+    clusters = [functools.partial(runs.run, ["--rate", rate, *flags], **times) for flags in ([], ["--linger", 1000], ["--segment-mib", 64])]
+    usual, lingered, unprepared, alone = runs.in_turns([*clusters, lambda: disk_alone(runs, rate, 10)])
     intervals = [longest_of_intervals_ms(runs, result) for result in usual]
     return {
         "commands/s": {"value": rate},
@@ -140,10 +136,8 @@ def rates(runs):
 
 def lingering(runs):
     """What an open loop gains and loses when slots are at least so many microseconds apart."""
-    found = {linger: [] for linger in (0, 500, 1000)}
-    for _ in range(runs.arguments.repeat):
-        for linger, results in found.items():
-            results.append(runs.run(["--rate", 400_000, "--linger", linger], seconds=4, warmup=1))
+    lingers = (0, 500, 1000)
+    found = dict(zip(lingers, runs.of_each([["--rate", 400_000, "--linger", linger] for linger in lingers], seconds=4, warmup=1)))
     figures = {
         "replica CPU per command, us": cpu,
         "syncs/s": lambda result: 3 * throughput(result) / result["commands_per_sync"],

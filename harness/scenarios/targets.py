@@ -97,8 +97,8 @@ def open_loop(runs):
 
 
 def slots(runs):
-    results = [result for outstanding in (64, 1024, 16384) for result in runs.several(["--outstanding", outstanding])[0]]
-    of_slot, of_command = slot_cpu(results)
+    results = runs.of_each([["--outstanding", outstanding] for outstanding in (64, 1024, 16384)])
+    of_slot, of_command = slot_cpu(list(itertools.chain(*results)))
     return {"CPU per slot, us": at_most(90, of_slot), "and per command, us": {"value": round(of_command, 3)}}
 
 
@@ -111,7 +111,8 @@ def nine_replicas(runs):
         return leader["cpu_us_per_command"]
 
     runs.run(["--outstanding", 1024, "--replicas", 9])
-    growth = [leader_cpu(9) / leader_cpu(3) for _ in range(runs.arguments.repeat)]
+    nine, three = runs.in_turns([functools.partial(leader_cpu, replicas) for replicas in (9, 3)])
+    growth = ratios(nine, three, float)
     return {"leader CPU per command, 9 / 3 replicas": at_most(2.6, growth)}
 
 
@@ -215,12 +216,9 @@ def regions(runs):
 def reads(runs):
     """Reads without the log and writes take turns."""
     ways = {"lease": ["--reads", 1, "--consistency", "lease"], "quorum": ["--reads", 1], "writes": []}
-    outstanding = {1: {way: [] for way in ways}, 1024: {way: [] for way in ways}}
-    for _ in range(runs.arguments.repeat):
-        for count, results in outstanding.items():
-            for way, flags in ways.items():
-                results[way].append(runs.run([*STORE, *flags, "--outstanding", count], seconds=3))
-    one, many = outstanding[1], outstanding[1024]
+    one, many = (
+        dict(zip(ways, runs.of_each([[*STORE, *flags, "--outstanding", count] for flags in ways.values()], seconds=3))) for count in (1, 1024)
+    )
     writes = median(many["writes"], throughput)
     return {
         "lease reads / writes": at_least(4, median(many["lease"], throughput) / writes),
@@ -245,10 +243,7 @@ def replaced(runs):
     """One after the other, each replica leaves the cluster, and joins it again with an empty disk."""
     rate = ["--rate", peak(runs) // 2]
     faults = [word for id in (1, 2, 3) for word in ("--fault", f"remove {id} at {8 * id - 6}s")]
-    calm, busy = [], []
-    for _ in range(runs.arguments.repeat):
-        calm.append(runs.run(rate, seconds=10))
-        busy.append(runs.run([*rate, *faults], seconds=26))
+    calm, busy = runs.in_turns([lambda: runs.run(rate, seconds=10), lambda: runs.run([*rate, *faults], seconds=26)])
     return {
         "longest gap, ms": at_most(150, max(result["longest_gap_ms"] for result in busy)),
         "p99 / undisturbed": at_most(2, median(busy, p99) / median(calm, p99)),

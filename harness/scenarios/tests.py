@@ -170,6 +170,11 @@ class Faults(unittest.TestCase):
             report = json.loads(pathlib.Path(out, "targets.json").read_text())
         self.assertEqual(set(report["unfinished"]), {"kills", "calm"})
 
+    def test_the_sizes_of_slots_take_turns_and_change_their_neighbours(self):
+        made_up = MadeUpRuns(lambda flags: {"acknowledged_total": 10_000 * flags["--outstanding"]}, repeat=2)
+        targets.slots(made_up)
+        self.assertEqual(made_up.values_of("--outstanding"), [64, 1024, 16384, 1024, 64, 16384])
+
 
 if __name__ == "__main__":
     unittest.main()
