@@ -11,7 +11,7 @@ ratios with its standard error: a ratio within two errors of 1 shows nothing. Th
 
 With --slices, the runs of a pair are made at the same time, and their loads take turns every 70 ms. That shows much smaller
 differences. It is for closed loops without faults, and only its ratios count: each load is stopped half of the time, so it has half
-the throughput and no meaningful tail. Such a run has failed only if a command has, or if the check of the logs finds something.
+the throughput and no meaningful tail. That its load process did not run is no failure there.
 Both builds share any quota of CPU time that the machine has, so confirm a gain in throughput without --slices.
 
 Needs Python 3.8 and nothing else. Exit code 1: a run failed.
@@ -29,6 +29,7 @@ import time
 
 sys.dont_write_bytecode = True
 from runs import Runs, client_cpu, cpu, longest_ms, median, p50, p99, throughput
+from runs import problems as problems_of
 from slices import in_slices
 
 
@@ -51,7 +52,6 @@ FAULT_FIGURES = {
 }
 # Flags of `synod run` with which a load can't be stopped, or is not one process of this machine.
 NOT_IN_SLICES = ("--rate", "--fault", "--kill-leader-after", "--load-processes", "--inventory")
-HARMS = ("failed", "lost", "duplicated", "disordered", "diverged")
 
 
 def one_by_one(builds, arguments):
@@ -67,8 +67,7 @@ def together(builds, arguments):
         ways[name] = functools.partial(runs.call, command, arguments.seconds, f"data-{nth}")
     results = in_slices(ways)
     for runs, result in zip(builds, results):
-        runs.failures += [f"{result['name']}: {result[harm]} {harm}" for harm in HARMS if result[harm]]
-        runs.failures += result["verification"]["findings"]
+        runs.failures += [problem for problem in problems_of(result) if ": the load process " not in problem]
     return results
 
 

@@ -175,6 +175,13 @@ class Faults(unittest.TestCase):
         targets.slots(made_up)
         self.assertEqual(made_up.values_of("--outstanding"), [64, 1024, 16384, 1024, 64, 16384])
 
+    def test_slices_excuse_only_the_pauses_of_the_load(self):
+        made_up = MadeUpRuns(None)
+        result = {**RECORDED, "problems": ["the load process did not run for 900 ms", "replica 1 did not stop cleanly"]}
+        with mock.patch.object(pairs, "in_slices", return_value=[result]):
+            pairs.together([made_up], argparse.Namespace(warmup=1, seconds=1, flags=[]))
+        self.assertRegex(",".join(made_up.failures), "^[^,]*did not stop cleanly$")
+
 
 if __name__ == "__main__":
     unittest.main()
