@@ -12,7 +12,7 @@ def gaps(runs):
     ]
     figures = {}
     for name, replicas, steps in cases:
-        figures |= ten_times(runs, name, ["--replicas", replicas, "--clients", 1, "--rate", 5000], steps, 150)
+        figures.update(ten_times(runs, name, ["--replicas", replicas, "--clients", 1, "--rate", 5000], steps, 150))
     return figures
 
 
@@ -24,7 +24,7 @@ def waiting_client(runs):
     killed = [("kill follower", 0, 700), ("kill leader", 0, 700)]
     # With that delay, the election is not over when the client first asks the others.
     silent = [("stop follower", 0, 1200), ("stop leader", 0, 1200), ("delay 40ms", 0, 1200)]
-    return ten_times(runs, "killed", load, killed, 400) | ten_times(runs, "silent", load, silent, 980)
+    return {**ten_times(runs, "killed", load, killed, 400), **ten_times(runs, "silent", load, silent, 980)}
 
 
 def ten_times(runs, name, load, steps, long_ms):
