@@ -132,7 +132,7 @@ Examples:\n\
 \x20 synod compare --fault 'kill leader at 3s'              how long each answers nothing after its leader is killed\n\
 \x20 synod compare --transport quic,tcp --network 5-region --loss 1 --rate 200   five regions, with packet loss\n\
 \n\
-Systems take turns (A B C, B C A, …). The table has medians with intervals, and the ratio of Synod to each system; all\n\
+Systems take turns (A B C, B A C, …). The table has medians with intervals, and the ratio of Synod to each system; all\n\
 ratios are judged together at 95 %. The folder holds comparison.json, report.html, plots/*.svg and every run. Runs that\n\
 were not steady and intervals that are too wide are flagged. Exit codes: 0 all is well, 1 a run failed, 2 wrong usage.";
 

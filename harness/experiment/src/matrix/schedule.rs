@@ -10,7 +10,7 @@ pub struct Turn {
     pub repeat: u32,
 }
 
-/// Conditions one after the other; under each, the systems take turns (A B C, B C A, C A B, …), so that what changes
+/// Conditions one after the other; under each, the systems take turns (A B C, B A C, C A B, …), so that what changes
 /// on the machine meanwhile meets all of them, and nobody always runs after the same neighbour. Of a single system it is the conditions that
 /// are compared, so they take turns.
 pub fn schedule(matrix: &Matrix) -> Vec<Turn> {
@@ -23,11 +23,12 @@ pub fn schedule(matrix: &Matrix) -> Vec<Turn> {
     for group in points.chunks(each) {
         for repeat in 0..matrix.repeat {
             let first = repeat as usize % group.len();
-            let rotated = group[first..].iter().chain(&group[..first]);
-            turns.extend(rotated.map(|point| Turn {
-                point: *point,
-                repeat,
-            }));
+            let mut round = [&group[first..], &group[..first]].concat();
+            // To rotate alone would keep the neighbours.
+            if repeat % 2 == 1 {
+                round[1..].reverse();
+            }
+            turns.extend(round.into_iter().map(|point| Turn { point, repeat }));
         }
     }
     turns
@@ -58,8 +59,8 @@ mod tests {
                     format!("raft-rs-quic-n3-128B-{load}-1"),
                     format!("openraft-quic-n3-128B-{load}-1"),
                     format!("raft-rs-quic-n3-128B-{load}-2"),
-                    format!("openraft-quic-n3-128B-{load}-2"),
                     format!("synod-quic-n3-128B-{load}-2"),
+                    format!("openraft-quic-n3-128B-{load}-2"),
                 ]
             })
             .collect();
@@ -77,6 +78,6 @@ mod tests {
         };
         let turns = schedule(&matrix);
         let sizes = turns.iter().map(|turn| turn.point.conditions.replicas);
-        assert_eq!(sizes.collect::<Vec<_>>(), [3, 5, 7, 5, 7, 3]);
+        assert_eq!(sizes.collect::<Vec<_>>(), [3, 5, 7, 5, 3, 7]);
     }
 }
