@@ -8,6 +8,7 @@ use synod_statistics::Spread;
 
 use super::*;
 use crate::collection::Source;
+use crate::report::view::View;
 
 const TRIALS: u64 = 100;
 const THRESHOLD: f64 = 0.05;
@@ -320,4 +321,12 @@ fn a_system_is_compared_with_the_runs_of_synod_that_are_most_like_its_own() {
     let to_etcd = serde_json::to_value(collection.cells[3].cell.ratio).unwrap();
     let ratio = to_etcd["throughput"]["ratio"].as_f64().map(f64::round);
     assert_eq!(ratio, Some(2.0));
+}
+
+#[test]
+fn a_greedy_client_is_a_condition() {
+    let load = json!({"kind": "closed", "outstanding": 1024, "clients": 4, "greedy": 4096});
+    let collection = collection_of(&[(1.0, json!({})), (2.0, json!({"load": load}))]);
+    let view = View::new(&collection);
+    assert_eq!((view.by_point().len(), view.by_size().len()), (2, 2));
 }

@@ -189,8 +189,8 @@ impl<'a> View<'a> {
         let mut groups: BTreeMap<_, Vec<&Entry<'a>>> = BTreeMap::new();
         for entry in &self.entries {
             let cell = &entry.loaded.cell;
-            let (kind, _, _) = load_order(&cell.load);
-            let key = (entry.conditions.clone(), cell.replicas, kind);
+            let (kind, _, _, greedy) = load_order(&cell.load);
+            let key = (entry.conditions.clone(), cell.replicas, (kind, greedy));
             groups.entry(key).or_default().push(entry);
         }
         groups
@@ -243,14 +243,14 @@ pub fn curves<'e, 'a>(entries: &[&'e Entry<'a>]) -> Vec<(Series, Vec<&'e Entry<'
 const FEW_CLIENTS: u32 = 4;
 
 /// Closed loops by what is outstanding, then open ones by their rate.
-pub fn load_order(load: &Load) -> (u8, u64, u32) {
+pub fn load_order(load: &Load) -> (u8, u64, u32, Option<u32>) {
     match load {
         Load::Closed {
             outstanding,
             clients,
             ..
-        } => (0, u64::from(*outstanding), *clients),
-        Load::Open { rate, clients, .. } => (1, *rate, *clients),
+        } => (0, u64::from(*outstanding), *clients, load.greedy()),
+        Load::Open { rate, clients, .. } => (1, *rate, *clients, None),
     }
 }
 
@@ -268,7 +268,7 @@ pub fn offer_label(load: &Load) -> String {
 pub fn load_label(load: &Load) -> String {
     let offered = offer_label(load);
     match load.clients() {
-        0..=FEW_CLIENTS => offered,
+        0..=FEW_CLIENTS if load.greedy().is_none() => offered,
         _ => format!("{offered}, {}", load.clients_label()),
     }
 }

@@ -64,7 +64,13 @@ fn rest(entry: &Entry<'_>, dimension: Dimension) -> [String; 6] {
         false => words,
     };
     let load = match dimension {
-        Dimension::Clients => offer_label(&cell.load),
+        Dimension::Clients => match cell.load.greedy() {
+            Some(commands) => format!(
+                "{}, and a greedy client with {commands}",
+                offer_label(&cell.load)
+            ),
+            None => offer_label(&cell.load),
+        },
         _ => load_label(&cell.load),
     };
     let surroundings = match (dimension, entry.loaded.runs.first()) {

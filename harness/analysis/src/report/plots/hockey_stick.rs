@@ -19,8 +19,10 @@ pub fn plots(view: &View<'_>) -> Vec<Plot> {
         if !curved {
             continue;
         }
+        let greedy = entries[0].loaded.cell.load.greedy();
+        let beside = greedy.map_or("", |_| ", beside a greedy client");
         for figure in [Figure::P50, Figure::P99] {
-            let words = format!("{} against throughput", figure.label());
+            let words = format!("{} against throughput{beside}", figure.label());
             let title = view.title(&words, &view.place(&conditions, Some(replicas), None));
             plots.push(plot(title, figure, &entries));
         }
