@@ -137,11 +137,14 @@ fn cell(directory: &Path, runs: Vec<RunFolder>) -> LoadedCell {
     LoadedCell { cell, runs }
 }
 
+/// In the settings of a cell, it stands before the way of writing the log.
+pub(crate) const LOG_BY: &str = "; log by ";
+
 /// How a system is set up, and how it writes its log.
 fn settings(run: &RunResult) -> String {
     let known = [run.settings.as_str(), run.backend.as_str()];
     let known: Vec<&str> = known.into_iter().filter(|text| !text.is_empty()).collect();
-    known.join("; log by ")
+    known.join(LOG_BY)
 }
 
 /// `None` without runs.

@@ -330,3 +330,11 @@ fn a_greedy_client_is_a_condition() {
     let view = View::new(&collection);
     assert_eq!((view.by_point().len(), view.by_size().len()), (2, 2));
 }
+
+#[test]
+fn a_setting_that_was_asked_for_names_its_curve() {
+    let with = |settings: &str| json!({"settings": settings, "backend": "io_uring"});
+    let collection = collection_of(&[(1.0, with("usual")), (2.0, with("usual, linger_us = 9"))]);
+    let name = View::new(&collection).entries[1].series.name.clone();
+    assert!(name.contains("linger_us = 9"), "{name}");
+}

@@ -9,6 +9,7 @@ use synod_records::system::Transport;
 use crate::cell::LoadedCell;
 use crate::collection::Collection;
 use crate::figure::Figure;
+use crate::grouping::LOG_BY;
 use crate::report::picture::{CurveStyle, Line, Marker};
 use crate::report::theme::{self, Role};
 use crate::report::{format, names};
@@ -317,10 +318,8 @@ fn series_names(collection: &Collection) -> Vec<String> {
                 extras.push(cell.promise().into());
             }
             // Settings that were asked for follow the usual ones.
-            let usual = alike()
-                .map(|other| &other.settings)
-                .min_by_key(|it| it.len());
-            let asked = usual.and_then(|usual| cell.settings.strip_prefix(usual.as_str()));
+            let usual = alike().map(set_up).min_by_key(|it| it.len());
+            let asked = usual.and_then(|usual| set_up(cell).strip_prefix(usual));
             extras.extend(
                 asked
                     .and_then(|it| it.strip_prefix(", "))
@@ -333,4 +332,8 @@ fn series_names(collection: &Collection) -> Vec<String> {
             }
         })
         .collect()
+}
+
+fn set_up(cell: &Cell) -> &str {
+    cell.settings.split(LOG_BY).next().unwrap_or_default()
 }
