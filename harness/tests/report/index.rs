@@ -126,3 +126,18 @@ fn the_examples_for_other_programs_work_as_they_stand() {
         assert!(!complaint.contains("warning"), "{complaint}");
     }
 }
+
+#[test]
+fn a_comparison_with_an_unfinished_run_has_not_passed() {
+    let directory = directory();
+    let compared = directory.path().join("compared");
+    std::fs::create_dir(&compared).expect("made");
+    made_up::comparison(&compared);
+    let file = compared.join("comparison.json");
+    let mut json: serde_json::Value = serde_json::from_str(&read(&file)).expect("JSON");
+    json["unfinished"] = serde_json::json!([{"run": "x", "why": "replica 2 crashed"}]);
+    std::fs::write(&file, json.to_string()).expect("written");
+    succeeded(run(&["report", text(directory.path())]));
+    let index = read(&directory.path().join("index.html"));
+    assert!(index.contains("1 run without a result"), "{index}");
+}

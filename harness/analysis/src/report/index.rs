@@ -145,6 +145,7 @@ impl Listed {
             _ => None,
         };
         let failed = runs().filter(|run| run.result.has_failed()).count();
+        let unfinished = comparison.unfinished.len() as u64;
         let undurable = cells().find(|cell| !cell.is_durable());
         Listed {
             folder: folder_name(path),
@@ -155,6 +156,9 @@ impl Listed {
             throughput: throughput.unwrap_or_default(),
             p99_us: only.map(|cell| cell.summary.p99_us.median),
             problem: match (failed, runs().count(), undurable) {
+                (0, _, _) if unfinished > 0 => {
+                    Some(format!("{} without a result", counted(unfinished, "run")))
+                }
                 (0, _, Some(cell)) => Some(cell.promise().to_owned()),
                 (0, _, None) => None,
                 (_, 1, _) => Some("failed".to_owned()),
