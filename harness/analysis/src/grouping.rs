@@ -1,5 +1,6 @@
 //! Makes a comparison out of runs that nobody compared: cells by conditions, with summaries and ratios.
 
+use std::cmp::Reverse;
 use std::path::Path;
 
 use synod_records::comparison::{Cell, Comparison, Kind, Ratios, SCHEMA_VERSION, Summary};
@@ -298,17 +299,23 @@ fn counterpart(cells: &[LoadedCell], index: usize, baseline: &Word<System>) -> O
     let found = (0..cells.len()).filter(alike);
     let seconds = |loaded: &LoadedCell| loaded.runs.first().map(|run| run.result.seconds);
     let machine = |loaded: &LoadedCell| Some(loaded.runs.first()?.result.machine.conditions());
+    let faults = |loaded: &LoadedCell| Some(loaded.runs.first()?.result.fault_labels());
+    let commit = |loaded: &LoadedCell| Some(loaded.runs.first()?.result.commit.clone());
     found.max_by_key(|other| {
-        let (a, b) = (&this.cell, &cells[*other].cell);
+        let other = &cells[*other];
+        let (a, b) = (&this.cell, &other.cell);
         (
-            machine(this) == machine(&cells[*other]),
+            machine(this) == machine(other),
+            faults(this) == faults(other),
             (
                 a.durability == b.durability,
                 a.state_machine == b.state_machine,
             ),
             // A system with a transport of its own is compared with the product.
             (a.transport == b.transport, b.transport.is(Transport::Quic)),
-            (a.load == b.load, seconds(this) == seconds(&cells[*other])),
+            (a.load == b.load, seconds(this) == seconds(other)),
+            // Settings that were asked for follow the usual ones.
+            (commit(this) == commit(other), Reverse(b.settings.len())),
         )
     })
 }

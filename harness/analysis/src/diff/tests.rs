@@ -338,3 +338,20 @@ fn a_setting_that_was_asked_for_names_its_curve() {
     let name = View::new(&collection).entries[1].series.name.clone();
     assert!(name.contains("linger_us = 9"), "{name}");
 }
+
+#[test]
+fn the_baseline_has_the_same_faults_and_build_and_no_tuning() {
+    let fault = |words: &str| json!([{"kind": "stop-leader", "fault": words, "began_at_ms": 0}]);
+    let collection = collection_of(&[
+        (100.0, json!({"faults": fault("short")})),
+        (
+            200.0,
+            json!({"faults": fault("short"), "settings": "linger_us = 9"}),
+        ),
+        (300.0, json!({"faults": fault("short"), "commit": "other"})),
+        (400.0, json!({"faults": fault("long")})),
+        (50.0, json!({"faults": fault("short"), "system": "raft-rs"})),
+    ]);
+    let ratios = collection.cells.iter().find_map(|it| it.cell.ratio);
+    assert_eq!(ratios.unwrap().throughput.ratio.round(), 2.0);
+}
