@@ -3,11 +3,13 @@
 use serde_json::json;
 use synod_engine::random::SplitMix64;
 use synod_records::comparison::{Cell, Summary};
+use synod_records::load_file::Load;
 use synod_records::run_folder::RunFolder;
 use synod_statistics::Spread;
 
 use super::*;
 use crate::collection::Source;
+use crate::report::summary::differences;
 use crate::report::view::View;
 
 const TRIALS: u64 = 100;
@@ -354,4 +356,17 @@ fn the_baseline_has_the_same_faults_and_build_and_no_tuning() {
     ]);
     let ratios = collection.cells.iter().find_map(|it| it.cell.ratio);
     assert_eq!(ratios.unwrap().throughput.ratio.round(), 2.0);
+}
+
+#[test]
+fn what_differs_only_under_a_later_load_is_told() {
+    let (few, many) = (Load::closed(1, 1), Load::closed(1024, 64));
+    let collection = collection_of(&[
+        (1.0, json!({"load": few})),
+        (2.0, json!({"load": many.sharing(4)})),
+        (3.0, json!({"load": few, "system": "raft-rs"})),
+        (4.0, json!({"load": many, "system": "raft-rs"})),
+    ]);
+    let told = differences(&View::new(&collection)).into_string();
+    assert!(told.contains("over 4 connections"), "{told}");
 }

@@ -162,15 +162,17 @@ fn breakable(interval: &str) -> Markup {
 
 /// What was not as for the baseline, beside the ratios that it is in.
 pub fn differences(view: &View<'_>) -> Markup {
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = Vec::new();
     let mut items = Vec::new();
     for entry in &view.entries {
         let differing = entry.loaded.cell.equality.iter().filter(|row| !row.equal);
         let rows: Vec<_> = differing.collect();
-        if rows.is_empty() || seen.contains(&entry.series.name.as_str()) {
+        // Some differences depend on the load.
+        let told = (&entry.series.name, rows.clone());
+        if rows.is_empty() || seen.contains(&told) {
             continue;
         }
-        seen.push(&entry.series.name);
+        seen.push(told);
         items.push(html! {
             li {
                 (swatch(entry)) (entry.series.name) ": "
@@ -194,14 +196,15 @@ pub fn differences(view: &View<'_>) -> Markup {
 
 /// What was the same for all systems and what was not; `None` if nothing was compared.
 pub fn equality(view: &View<'_>) -> Option<Markup> {
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = Vec::new();
     let mut rows = Vec::new();
     for entry in &view.entries {
         let cell = &entry.loaded.cell;
-        if cell.equality.is_empty() || seen.contains(&entry.series.name.as_str()) {
+        let told = (&entry.series.name, &cell.equality);
+        if cell.equality.is_empty() || seen.contains(&told) {
             continue;
         }
-        seen.push(&entry.series.name);
+        seen.push(told);
         for (index, row) in cell.equality.iter().enumerate() {
             let (class, word) = match row.equal {
                 true => ("same", "equal"),
