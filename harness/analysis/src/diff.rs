@@ -374,7 +374,7 @@ fn differing_conditions(before: &Collection, after: &Collection) -> Vec<String> 
         values.join(" and ")
     };
     type Told = fn(&RunResult) -> String;
-    let conditions: [(&str, Told); 9] = [
+    let conditions: [(&str, Told); 12] = [
         ("way of writing the log", |run| run.log_method()),
         ("list of faults", |run| run.fault_labels().join(", ")),
         ("list of settings", |run| run.settings.clone()),
@@ -390,6 +390,12 @@ fn differing_conditions(before: &Collection, after: &Collection) -> Vec<String> 
             bytes.map_or("none on record".into(), |bytes| {
                 format!("{} KiB", bytes >> 10)
             })
+        }),
+        ("build", |run| run.machine.build_profile.clone()),
+        ("warm-up", |run| format!("{} s", run.warmup_s)),
+        ("limit on packets", |run| {
+            run.mtu_max
+                .map_or("none".into(), |bytes| format!("{bytes} B"))
         }),
         ("kernel", |run| run.machine.kernel.clone()),
         ("measured seconds", |run| run.seconds.to_string()),

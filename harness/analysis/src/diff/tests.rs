@@ -370,3 +370,16 @@ fn what_differs_only_under_a_later_load_is_told() {
     let told = differences(&View::new(&collection)).into_string();
     assert!(told.contains("over 4 connections"), "{told}");
 }
+
+#[test]
+fn another_build_packet_size_or_warm_up_is_noted() {
+    let usual = collection_of(&[(1.0, json!({}))]);
+    for change in [
+        json!({"machine": machine_with("/build_profile", "debug")}),
+        json!({"mtu_max": 1200}),
+        json!({"warmup_s": 9}),
+    ] {
+        let other = collection_of(&[(2.0, change)]);
+        assert_eq!(differing_conditions(&usual, &other).len(), 1);
+    }
+}
