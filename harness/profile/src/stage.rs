@@ -59,6 +59,9 @@ const FUNCTIONS: &[(&str, Stage)] = &[
     ("RepliesFrame::", Stage::Reply),
     ("ServerMessage::encode", Stage::Reply),
     ("admission::Admission::route", Stage::Reply),
+    ("admission::Admission::answer", Stage::Reply),
+    (">::answer_queries", Stage::Reply),
+    (">::take_queries", Stage::Intake),
     ("::intake", Stage::Intake),
     ("synod_engine::admission", Stage::Intake),
     ("ClientMessage::decode", Stage::Intake),
@@ -257,6 +260,14 @@ mod tests {
     fn the_first_match_from_the_leaf_up_counts() {
         let turn = "synod;tokio::run;synod_engine::driver::Driver<W,N,M>::turn";
         let cases = [
+            (
+                ";synod_engine::driver::reply;synod_engine::admission::Admission::answer",
+                Stage::Reply,
+            ),
+            (
+                ";synod_engine::driver::queries::<impl Driver<W,N,M,S>>::answer_queries;memcpy",
+                Stage::Reply,
+            ),
             (
                 ";synod_engine::driver::Driver<W,N,M>::persist;synod_storage::wal::WalCore<B>::append;memcpy",
                 Stage::Persist,
