@@ -31,10 +31,10 @@ impl Agreement {
             let again = other.loaded.cell.summary.throughput_per_s;
             Some((entry.series.name, cell.summary.throughput_per_s, again))
         });
-        let ended = [first, second].map(|it| it.comparison.unix_time_s);
+        let measured = [first, second].map(usual_time_s);
         let [cpu, other_cpu] = [first, second].map(|it| &it.comparison.machine.cpu);
         let occasion = match cpu == other_cpu {
-            true => format!("{} minutes later", ended[0].abs_diff(ended[1]) / 60),
+            true => format!("{} minutes later", measured[0].abs_diff(measured[1]) / 60),
             false => format!("on another machine ({other_cpu})"),
         };
         Agreement {
@@ -110,6 +110,14 @@ impl Agreement {
             ]
         })
     }
+}
+
+/// When the median run was made. A comparison may end much later, if one run was measured again.
+fn usual_time_s(collection: &Collection) -> u64 {
+    let runs = collection.cells.iter().flat_map(|loaded| &loaded.runs);
+    let mut times: Vec<u64> = runs.map(|run| run.result.unix_time_s).collect();
+    times.sort_unstable();
+    times.get(times.len() / 2).copied().unwrap_or_default()
 }
 
 fn stolen_cores(collection: &Collection) -> f64 {
