@@ -333,6 +333,15 @@ impl Election {
         both_ways.count() + usize::from(of.contains(config.replica))
     }
 
+    /// Whether peers have told of higher ballots, and those that are left can't accept a value at this one.
+    pub fn is_outvoted(&self, now: Time, config: &Config, ballot: Ballot) -> bool {
+        let fresh = self.fresh(now, config);
+        let higher = fresh.filter(|(_, heartbeat)| heartbeat.ballot > ballot);
+        let left = higher.fold(config.voters, |left, (peer, _)| left.without(peer));
+        left != config.voters
+            && self.count_connected(now, config, left) < config.quorums.accept.into()
+    }
+
     /// Whether some peer hears a voter to which this replica is not connected.
     pub fn others_hear_more(&self, now: Time, config: &Config) -> bool {
         self.fresh(now, config).any(|(_, heartbeat)| {

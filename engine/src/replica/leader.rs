@@ -430,8 +430,14 @@ impl Replica {
             && !self.nonvoters.has_new_voter(now, &self.config, round_trips)
         {
             self.step_down(now, LeaderEnd::Disconnected);
+        } else if !established
+            && self
+                .election
+                .is_outvoted(now, &self.config, self.promised())
+        {
+            // If its values were lost, no Reject tells it so. It would ignore every candidate until its patience is over.
+            self.step_down(now, LeaderEnd::Outvoted);
         } else if !established && waiting_ns >= patience_ns {
-            // Nobody acknowledges. Perhaps they have promised a higher ballot and the Reject was lost.
             self.retire(now, LeaderEnd::NoProgress);
         } else if established && waiting_ns >= patience_ns {
             // A quorum hears it, and yet its values are not chosen. Another leader may have more success.

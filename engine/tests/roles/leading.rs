@@ -404,3 +404,18 @@ fn one_pause_of_the_leader_is_no_stall_of_its_disk() {
     });
     assert_eq!(stalls, [0, 1]);
 }
+
+#[test]
+fn a_new_leader_gives_up_when_no_quorum_can_accept_its_values_any_more() {
+    let (mut one, own) = One::elected(config(3));
+    let higher = heartbeat(ballot(own.round + 1, 2), HeartbeatRole::Candidate, 0);
+    one.receive(2, higher);
+    one.tick();
+    one.receive(2, prepare(ballot(own.round + 1, 2)));
+    assert_eq!(one.replica.promised(), own, "the third may still accept");
+    let higher = heartbeat(ballot(own.round + 1, 2), HeartbeatRole::Leaderless, 0);
+    one.receive(3, higher);
+    one.tick();
+    one.receive(2, prepare(ballot(own.round + 1, 2)));
+    assert!(one.replica.promised() > own);
+}

@@ -159,6 +159,12 @@ const REGRESSIONS: &[Regression] = &[
         cause: "A snapshot covered the beginning of an open request for slots. That was repeated as it was, and answered with the \
                 same snapshot for ever (paxos/fetches.rs: a_repeated_request_leaves_out_…).",
     },
+    Regression {
+        seed: 2922,
+        replicas: DEFAULT,
+        cause: "The first values of a new leader were lost, and its only follower stood for election. The leader sent it nothing more \
+                and ignored it, for as long as a patience that had grown (roles/leading.rs: a_new_leader_gives_up_when_…).",
+    },
 ];
 
 #[test]
