@@ -6,7 +6,10 @@
 //! less, for all slots above *s*. The rules are those of the single-server changes of Raft (Ongaro, "Consensus: Bridging
 //! Theory and Practice", 2014, chapter 4), with slots in place of terms:
 //!
-//! 1. Only a leader that is established changes anything, so nothing from earlier leaders is open.
+//! 1. Only a leader that is established changes anything, so nothing from earlier leaders is open. It also waits until its
+//!    own slots are chosen. Otherwise the change could outlive its leader in a slot that the next ones don't reach, and be
+//!    recovered when the voters are no longer those for which it was checked. As it is, the first no-op of the next leader
+//!    settles it. (Safety does not depend on this wait, and earlier releases lack it.)
 //! 2. It proposes nothing above *s* until *s* is chosen. So each slot has one set of voters, and who proposes in a slot
 //!    knows its voters.
 //! 3. It proposes the next change only when a slot above *s* is chosen. Whoever accepted that slot has noted, durably and
@@ -38,10 +41,10 @@
 //!
 //! - It only readmits a replica that holds the slot of its previous readmission. An earlier incarnation stopped asking
 //!   before the current one began to ask, and therefore before that slot was proposed, so it cannot hold it.
-//! - It proposes nothing while another readmission of the same replica is open, and only after applying everything that
-//!   earlier leaders may have chosen. (A readmission proposed by a deposed leader may still be chosen after a later one.
-//!   The disk it names is gone and gets no vote, nothing else is counted in its name, and the current disk asks again or
-//!   reports that it was superseded.)
+//! - It proposes a readmission only when it is established and no slot is open, as in rule 1. (Earlier releases don't wait
+//!   for open slots, so what a deposed leader of theirs has proposed may still be chosen after a later readmission. The disk
+//!   it names is gone and gets no vote, nothing else is counted in its name, and the current disk asks again or reports that
+//!   it was superseded.)
 //! - A disk that has ever had a vote never asks. It stops, as superseded, once the log names another one.
 //!
 //! Why a readmission is safe:
@@ -123,7 +126,7 @@ impl Members {
                 member.was_added = true;
                 self.voters.insert(replica);
             }
-            // No leader proposes that. But the proposal of a deposed one may be recovered after other changes.
+            // No leader proposes that. But in earlier releases, what a deposed one proposed may be recovered after other changes.
             VoterChange::Remove(_) if self.voters == ReplicaSet::one(replica) => return,
             VoterChange::Remove(_) => {
                 member.since = slot;

@@ -127,7 +127,7 @@ impl Replica {
                 let is_deferred = self.batcher.push(&entry);
                 self.counters.requests_deferred += u64::from(is_deferred);
             }
-            Input::Change(change) => self.propose(now, change.encode(), out),
+            Input::Change(change) => self.begin_change(now, change, out),
             Input::Query => self.on_query(),
             Input::QueryOfFollower => self.read_questions.want(),
             Input::WantHeld => self.on_want_held(now),
@@ -213,6 +213,7 @@ impl Replica {
         self.end_wait_for_leases(now, out);
         self.propose_recovered(now, out);
         self.settle_lease_terms(now, out);
+        self.propose_change(now, out);
         self.readmit_waiting(now, out);
         self.tell_held(out);
         self.propose_batches(now, out);

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 
 use crate::batch::Batcher;
 use crate::config::Config;
-use crate::entry::Readmission;
+use crate::entry::{Readmission, VoterChange};
 use crate::flow::Flow;
 use crate::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::Value;
@@ -65,7 +65,9 @@ pub struct Leader {
     pub throttle: Throttle,
     pub confirmations: Confirmations,
     pub held: HeldByAll,
-    /// A readmission for which the window had no room, and the commit index of its replica.
+    /// A change of voters that waits until every slot is chosen ([`crate::members`], rule 1).
+    pub waiting_change: Option<VoterChange>,
+    /// A readmission that waits likewise, and the commit index of its replica.
     pub readmission: Option<(Readmission, Slot)>,
     /// Present while this leader hands over and takes nothing in.
     pub handover: Option<Handover>,
@@ -107,6 +109,7 @@ impl Leader {
             throttle: Throttle::default(),
             confirmations: Confirmations::default(),
             held: HeldByAll::default(),
+            waiting_change: None,
             readmission: None,
             handover: None,
             yields_at: now.plus(YIELD_AFTER_NS),
@@ -179,7 +182,8 @@ impl Leader {
         let slots =
             (self.flow.window_slots(bytes, config) + told).min(config.limits.window_slots_max);
         let bytes_max = config.limits.window_bytes_max;
-        self.change.is_none()
+        !self.is_draining()
+            && self.change.is_none()
             && self.in_flight_slots() < slots
             && self.flow.has_room(self.in_flight_bytes, bytes_max)
     }
@@ -203,6 +207,11 @@ impl Leader {
             || self.held.is_waiting()
             || self.gathering.lets_go(now, batcher, self.in_flight_bytes);
         has_gathered && self.linger.lets_go(now, config.timers.linger_ns, is_full)
+    }
+
+    /// Whether a value about the members waits for the open slots. No further one is opened meanwhile, or it might wait for ever.
+    pub fn is_draining(&self) -> bool {
+        self.waiting_change.is_some() || self.readmission.is_some()
     }
 
     /// Whether a change of voters is proposed and not chosen yet.

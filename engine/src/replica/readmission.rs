@@ -48,7 +48,7 @@ impl Replica {
     }
 
     /// The leader hears from a replica that has lost its disk and holds every slot up to `held`. It proposes the
-    /// readmission once.
+    /// readmission once, when no slot is open.
     pub(super) fn readmit(
         &mut self,
         now: Time,
@@ -74,8 +74,8 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        // Like a long batch, it has no need to grow.
-        if leader.has_room_for(usize::MAX, &self.config) && self.persist.has_room() {
+        let is_next = leader.in_flight_slots() == 0 && leader.waiting_change.is_none();
+        if is_next && self.persist.has_room() {
             self.counters.readmissions_proposed += 1;
             self.propose(now, readmission.encode(), out);
         } else {
@@ -83,7 +83,7 @@ impl Replica {
         }
     }
 
-    /// Under full load, batches would take all room before the next heartbeat. This is as safe as a heartbeat that arrives late.
+    /// Proposes a readmission that has waited for the open slots or the disk. This is as safe as a heartbeat that arrives late.
     pub(super) fn readmit_waiting(&mut self, now: Time, out: &mut Output) {
         if let Role::Leader(leader) = &mut self.role
             && let Some((waiting, held)) = leader.readmission.take()

@@ -108,7 +108,8 @@ impl Replica {
         if !leader.established(commit_index) {
             return Err(VoterRefusal::NotLeader);
         }
-        let is_readmitting = !self.slots.open_readmissions().is_empty();
+        let is_readmitting =
+            leader.readmission.is_some() || !self.slots.open_readmissions().is_empty();
         let is_leaving = leader.handover.is_some();
         if self.is_changing_voters() || is_readmitting || is_leaving || !self.persist.has_room() {
             return Err(VoterRefusal::Busy);
@@ -183,6 +184,25 @@ impl Replica {
             return Err(VoterRefusal::Disconnected { after, connected });
         }
         Ok(())
+    }
+
+    /// Takes on a change that [`Replica::change_of_voters`] has allowed.
+    pub(super) fn begin_change(&mut self, now: Time, change: VoterChange, out: &mut Output) {
+        let Role::Leader(leader) = &mut self.role else {
+            unreachable!("only a leader changes the voters");
+        };
+        leader.waiting_change = Some(change);
+        self.propose_change(now, out);
+    }
+
+    /// Proposes the change that waits, as soon as every slot before it is chosen.
+    pub(super) fn propose_change(&mut self, now: Time, out: &mut Output) {
+        if let Role::Leader(leader) = &mut self.role
+            && leader.in_flight_slots() == 0
+            && let Some(change) = leader.waiting_change.take()
+        {
+            self.propose(now, change.encode(), out);
+        }
     }
 
     /// Who votes may have changed with what was just chosen. Must be called whenever the commit index has moved.
@@ -294,13 +314,14 @@ impl Replica {
         self.voting_peers().union(heard).union(known)
     }
 
-    /// Whether this replica has accepted a change of voters of which it does not know that it is chosen, or that a later
-    /// slot is.
+    /// Whether this replica is about to propose a change of voters, or has accepted one of which it does not know that it is
+    /// chosen, or that a later slot is.
     pub fn is_changing_voters(&self) -> bool {
+        let waits = matches!(&self.role, Role::Leader(leader) if leader.waiting_change.is_some());
         let changed = self.slots.members().changed();
         let is_last = changed > Slot::ZERO && changed == self.slots.commit_index();
         let mut open = self.slots.open_values();
-        is_last || open.any(|value| VoterChange::decode(value).is_some())
+        waits || is_last || open.any(|value| VoterChange::decode(value).is_some())
     }
 
     /// Whether this replica was removed and is no longer needed, so that its process can end.

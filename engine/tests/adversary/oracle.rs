@@ -199,6 +199,11 @@ impl Oracle {
         let Accept { ballot, slot, .. } = *accept;
         self.leaders.insert(ballot);
         let proposed = self.proposed.entry(slot).or_default();
+        let is_recovered = proposed.values().any(|value| *value == accept.value);
+        assert!(
+            is_recovered || !is_about_members(&accept.value) || accept.commit_index.next() == slot,
+            "{ballot} proposes other members in {slot} while earlier slots are open"
+        );
         let first = proposed.entry(ballot).or_insert(accept.value.clone());
         assert!(*first == accept.value, "{ballot} has two values for {slot}");
         self.check_proposals(slot);

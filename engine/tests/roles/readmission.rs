@@ -175,8 +175,6 @@ fn a_late_question_of_a_former_life_readmits_nobody() {
     assert_eq!(one.receive(3, readmitting_at(9, 2)), []);
     // A new disk gets that slot first, and then asks again.
     assert_eq!(one.receive(3, readmitting_at(7, 2)).len(), 1);
-    // Meanwhile others may be readmitted.
-    assert_eq!(one.receive(2, readmitting(7)).len(), 1);
 }
 
 #[test]
@@ -231,24 +229,18 @@ fn who_does_not_serve_readmits_nobody() {
     assert_eq!(follower.receive(3, readmitting(7)), []);
 }
 
+/// Otherwise a deposed leader could leave it above the readmission of a later disk.
 #[test]
-fn a_readmission_takes_the_next_place_in_a_full_window() {
+fn a_readmission_waits_until_every_slot_before_it_is_chosen_and_no_command_overtakes_it() {
     let (mut one, own) = One::established(config(3));
-    for _ in 0..5 {
-        one.step(Input::Entry(request(140_000).into()));
-    }
-    assert_eq!(one.receive(3, readmitting(7)), []);
-    one.receive(2, accepted(own, 2));
-    assert_eq!(one.count(metrics::READMISSIONS_PROPOSED), 1);
-}
-
-/// Long batches would keep more slots open than a short value may.
-#[test]
-fn a_readmission_does_not_wait_like_a_batch_that_should_grow() {
-    let (mut one, _) = One::established(config(3));
-    one.step(Input::Entry(request(10).into()));
-    one.step(Input::Entry(request(10).into()));
-    assert_eq!(one.receive(3, readmitting(7)).len(), 1);
+    one.step(Input::Entry(request(9).into()));
+    one.receive(3, readmitting(7));
+    one.step(Input::Entry(request(9).into()));
+    assert_eq!(one.count(metrics::PROPOSALS), 2);
+    let sent = one.receive(2, accepted(own, 2));
+    let proposal = accept(own, 3, 2, readmission(3, 7).encode());
+    assert_eq!(sent[0].message, proposal);
+    assert_eq!(one.count(metrics::PROPOSALS), 4, "the command follows");
 }
 
 #[test]

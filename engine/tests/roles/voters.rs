@@ -84,6 +84,20 @@ fn nothing_is_proposed_above_a_change_until_it_is_chosen_and_then_the_new_voters
     assert_eq!(one.replica.commit_index(), Slot(3));
 }
 
+/// Otherwise a deposed leader could leave it above slots that later ones fill with other changes.
+#[test]
+fn a_change_waits_until_every_slot_before_it_is_chosen_and_no_command_overtakes_it() {
+    let (mut one, ballot) = with_a_fourth();
+    one.step(Input::Entry(request(9).into()));
+    change(&mut one, VoterRequest::Add(FOUR));
+    one.step(Input::Entry(request(9).into()));
+    assert_eq!(one.count(metrics::PROPOSALS), 2);
+    let next = VoterRequest::Remove(ReplicaId(3));
+    assert_eq!(ask(&one, next), Err(VoterRefusal::Busy));
+    let proposal = accept(ballot, 3, 2, add(4).encode());
+    assert_eq!(one.receive(2, accepted(ballot, 2)), [to(&[2, 3], proposal)]);
+}
+
 #[test]
 fn a_change_is_followed_by_a_slot_of_the_new_voters_even_if_nobody_sends_anything() {
     let (mut one, ballot) = with_a_fourth();
@@ -444,7 +458,7 @@ fn who_was_added_gets_the_slot_that_says_so_once_and_without_asking() {
     assert_eq!(one.receive(4, joining(1)), []);
 }
 
-/// A leader that was deposed may have left that in a slot which nobody has used since.
+/// A deposed leader of an earlier release may have left that in a slot which nobody has used since.
 #[test]
 fn a_recovered_change_never_removes_the_last_voter() {
     let mut one = One::new(config(2));

@@ -38,7 +38,7 @@ impl<S: Seams> World<S> {
         let voters = self.agreement.voters();
         order.sort_by_key(|replica| (!voters.contains(*replica), self.is_impaired(*replica)));
         let all = u64::from(self.plan.replicas);
-        let enough = match self.agreement.is_changing_voters() {
+        let enough = match self.is_changing_voters() {
             true => all,
             false => self.agreement.quorums().connected() as u64,
         };

@@ -156,7 +156,7 @@ impl<S: Seams> World<S> {
             member.note_repair();
         }
         // While the voters change, it is not certain whose disks matter.
-        if self.agreement.is_changing_voters() {
+        if self.is_changing_voters() {
             return 0;
         }
         self.plan.impaired_max().saturating_sub(self.impaired())

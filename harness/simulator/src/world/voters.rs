@@ -38,6 +38,14 @@ impl<S: Seams> World<S> {
         }
     }
 
+    /// Whether a change is under way. A leader may have taken one on that it has not proposed yet.
+    pub(super) fn is_changing_voters(&self) -> bool {
+        let drivers = self.replicas().filter_map(|replica| self.driver(replica));
+        let mut replicas = drivers.map(|driver| driver.replica());
+        self.agreement.is_changing_voters()
+            || replicas.any(|replica| replica.leads() && replica.is_changing_voters())
+    }
+
     /// After a turn: the process of a replica that was removed ends. It begins again with an empty disk, to be added later.
     pub(super) fn dismiss_removed(&mut self, replica: ReplicaId) {
         let is_removed = self
