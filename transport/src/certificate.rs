@@ -203,6 +203,12 @@ mod tests {
     }
 
     #[test]
+    fn the_union_of_two_lists_revokes_the_keys_of_either() {
+        let list = |keys: &[u8]| Revoked(keys.iter().map(|key| Fingerprint([*key; 32])).collect());
+        assert_eq!(list(&[1, 2]).union(&list(&[2, 3])), list(&[1, 2, 3]));
+    }
+
+    #[test]
     fn a_list_of_revoked_ones_names_its_mistakes() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("revoked.txt");
