@@ -2,10 +2,12 @@
 
 import pathlib
 import re
+import select
 import socket
 import subprocess
 
 REPLICAS = 3
+READY_S = 60
 
 
 def free_ports(count):
@@ -37,7 +39,12 @@ def configure(synod, folder, ports, host=lambda number: "127.0.0.1"):
 def start(command, log):
     """Starts a server and waits for the line that says that it is ready."""
     process = subprocess.Popen(list(map(str, command)), stdout=subprocess.PIPE, stderr=log, text=True)
-    line = process.stdout.readline()
-    if not line.startswith("ready"):
-        raise SystemExit(f"{' '.join(map(str, command))} does not start:\n{pathlib.Path(log.name).read_text()}")
+    try:
+        has_spoken = select.select([process.stdout], [], [], READY_S)[0]
+        if not has_spoken or not process.stdout.readline().startswith("ready"):
+            raise SystemExit(f"{' '.join(map(str, command))} does not start:\n{pathlib.Path(log.name).read_text()}")
+    except BaseException:
+        with process:
+            process.kill()
+        raise
     return process

@@ -25,6 +25,9 @@ import sys
 import tempfile
 import time
 
+sys.dont_write_bytecode = True
+from endings import clean_up_on_signals
+
 # The name in the table, and what `synod run` needs for it.
 SYSTEMS = {
     "synod": ("Synod", ["--system", "synod"]),
@@ -35,6 +38,8 @@ SYSTEMS = {
 }
 PAYLOAD_BYTES = 128
 SPARE_S = 120
+# Without --programs, a run may have to build its baseline first.
+BUILD_S = 3600
 
 
 def of_synod(flags, clients, arguments):
@@ -45,7 +50,8 @@ def of_synod(flags, clients, arguments):
     command = [arguments.synod, "run", *flags, *load, *times, "--json", "--out", arguments.out / "runs", "--data", data]
     if arguments.programs and "synod" not in flags:
         command += ["--programs", arguments.programs]
-    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=arguments.seconds + SPARE_S)
+    limit_s = arguments.seconds + (SPARE_S if arguments.programs or "synod" in flags else BUILD_S)
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=limit_s)
     try:
         result = json.loads(done.stdout)
     except ValueError:
@@ -143,6 +149,8 @@ def parse():
     arguments = parser.parse_args()
     arguments.systems = chosen(arguments.systems.split(","), SYSTEMS, "--systems")
     arguments.clients = [int(each) for each in arguments.clients.split(",")]
+    if not shutil.which(arguments.synod):
+        parser.error(f"{arguments.synod} is no program: make it with `cargo build --release`")
     if "redis" in arguments.systems and not arguments.redis:
         found = shutil.which("redis-benchmark")
         if not found:
@@ -151,11 +159,21 @@ def parse():
     return arguments
 
 
+def resumed(path, settings):
+    """What was measured before. Runs of other builds or lengths must not share a median."""
+    report = json.loads(path.read_text()) if path.exists() else {"schema_version": 1, "settings": settings, "runs": {}}
+    if report.get("settings") != settings:
+        raise SystemExit(f"{path} has runs with {report.get('settings')}, and this is {settings}: give another folder with --out")
+    return report
+
+
 def main():
     arguments = parse()
+    clean_up_on_signals()
     arguments.out.mkdir(parents=True, exist_ok=True)
     path = arguments.out / "clients.json"
-    report = json.loads(path.read_text()) if path.exists() else {"schema_version": 1, "runs": {}}
+    version = subprocess.check_output([arguments.synod, "--version"], text=True).strip()
+    report = resumed(path, {"synod": version, "seconds": arguments.seconds, "programs": arguments.programs})
     failed = False
     for nth in range(arguments.repeat):
         for clients in arguments.clients:

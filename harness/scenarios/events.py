@@ -22,6 +22,7 @@ import time
 
 sys.dont_write_bytecode = True
 from by_hand import REPLICAS, configure, start
+from endings import clean_up_on_signals
 
 CLIENT = REPLICAS + 1
 HOSTS = range(1, CLIENT + 1)
@@ -109,6 +110,8 @@ def measure(synod, event, data, stack):
     if event.who == "leader":
         status = shell(f"'{synod}' admin --config '{client}' status", CLIENT)
         leaders = [int(line.split()[0]) for line in status.splitlines() if " leader " in line]
+        if not leaders:
+            return {"ok": False, "problem": "no replica led when the event was due"}
     do(event.begin)
     time.sleep(1)
     do(event.end)
@@ -138,6 +141,7 @@ def main():
         os.execvpe("unshare", ["unshare", "--mount", "--net", sys.executable, *sys.argv], {**os.environ, INSIDE: "1"})
     # The names of the hosts must not appear on the machine itself.
     shell("mount -t tmpfs tmpfs /run")
+    clean_up_on_signals()
     all_ok = True
     for name in (arguments.only or list(EVENTS)) * arguments.repeat:
         for synod in arguments.builds:

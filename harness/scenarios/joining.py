@@ -18,12 +18,15 @@ import sys
 import tempfile
 import time
 
+sys.dont_write_bytecode = True
 from by_hand import REPLICAS, configure, free_ports, start
+from endings import clean_up_on_signals
 
 NEW = REPLICAS + 1
 KEYS_IN_A_COMMAND = 1_000
 # By then the logs have been trimmed, so the new replica needs a snapshot.
 LOADED_S = 20
+ENDING_S = 60
 
 
 def fill(port, keys):
@@ -56,8 +59,8 @@ def measure(synod, arguments, stack):
         start_replica(number)
     keep(start([synod, "gateway", "--config", client, "--listen", f"127.0.0.1:{gateway}"], log))
     fill(gateway, arguments.keys)
-    flags = ["--reads=0", "--payload=1024", "--outstanding=4096", f"--seconds={2 * LOADED_S + arguments.wait}", f"--out={folder}"]
-    load = keep(subprocess.Popen([synod, "load", f"synod://{client}", *flags], stdout=log, stderr=log))
+    flags = ["--reads=0", "--payload=1024", "--outstanding=4096", f"--seconds={2 * LOADED_S + arguments.wait}", f"--out={folder}", "--json"]
+    load = keep(subprocess.Popen([synod, "load", f"synod://{client}", *flags], stdout=subprocess.PIPE, stderr=log, text=True))
     time.sleep(LOADED_S)
     began, admin = time.monotonic(), [synod, "admin", "--config", client]
     start_replica(NEW)
@@ -67,9 +70,15 @@ def measure(synod, arguments, stack):
         print(added.stderr.splitlines()[-1], file=sys.stderr)
     if load.poll() is not None:
         raise SystemExit(f"{(folder / 'log').read_text()}\nthe load has ended too early")
+    # A command that fails ends only its own client, and the others are a lighter load.
+    load.terminate()
+    loaded = json.loads(load.communicate(timeout=ENDING_S)[0])
+    if loaded["failed"]:
+        raise SystemExit(f"{loaded['failed']} commands have failed, so the load was not full")
     status = subprocess.check_output([*admin, f"--replica={NEW}=127.0.0.1:{ports[-1]}", "status", "--metrics"], text=True)
     metrics = dict(line.split()[2:4] for line in status.splitlines())
-    return {"seconds": seconds, **{name: int(metrics[name]) for name in ("downloads_begun", "longest_turn_us")}}
+    counters = {name: int(metrics[name]) for name in ("downloads_begun", "longest_turn_us")}
+    return {"seconds": seconds, "throughput_per_s": round(loaded["throughput_per_s"]), **counters}
 
 
 def main():
@@ -83,6 +92,7 @@ def main():
     for build in arguments.builds:
         if not build.is_file():
             parser.error(f"{build} does not exist: `cargo build --release` makes target/release/synod")
+    clean_up_on_signals()
     arguments.data.mkdir(parents=True, exist_ok=True)
     for nth in range(1, arguments.rounds + 1):
         for synod in (build.absolute() for build in arguments.builds):

@@ -22,12 +22,12 @@ import functools
 import json
 import math
 import pathlib
-import signal
 import statistics
 import sys
 import time
 
 sys.dont_write_bytecode = True
+from endings import clean_up_on_signals
 from runs import Runs, client_cpu, cpu, longest_ms, median, p50, p99, throughput
 from runs import problems as problems_of
 from slices import in_slices
@@ -106,9 +106,8 @@ def parse():
 def main():
     arguments = parse()
     arguments.out.mkdir(parents=True, exist_ok=True)
-    for ending in (signal.SIGTERM, signal.SIGHUP):
-        # A load that is stopped has to be continued first.
-        signal.signal(ending, lambda number, _: sys.exit(128 + number))
+    # A load that is stopped has to be continued first.
+    clean_up_on_signals()
     builds = [Runs(argparse.Namespace(**vars(arguments), synod=str(build.resolve()))) for build in arguments.builds]
     measure, pairs = together if arguments.slices else one_by_one, []
     for nth in range(arguments.pairs):

@@ -15,17 +15,23 @@ import pathlib
 import platform
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 
+sys.dont_write_bytecode = True
 from by_hand import REPLICAS, configure, free_ports, start
+from endings import clean_up_on_signals
+
+# redis-benchmark does not end if its server has.
+BENCHMARK_S = 1800
 
 
 def benchmark(port, arguments):
     """Commands per second and p99 in milliseconds of each test."""
     command = [arguments.redis / "redis-benchmark", "-p", port, "-P", arguments.pipeline, "-c", arguments.clients]
     command += ["-n", arguments.commands, "-d", arguments.payload, "-r", 100000, "-t", "set,get", "--csv"]
-    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=True)
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=True, timeout=BENCHMARK_S)
     names, *rows = (line.replace('"', "").split(",") for line in done.stdout.strip().split("\n"))
     rows = [dict(zip(names, row)) for row in rows]
     return {row["test"]: (float(row["rps"]), float(row["p99_latency_ms"])) for row in rows}
@@ -43,6 +49,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=3, help="[default: %(default)s]")
     arguments = parser.parse_args()
     synod = arguments.synod.absolute()
+    clean_up_on_signals()
     arguments.data.mkdir(parents=True, exist_ok=True)
     processes, found = [], {}
     with tempfile.TemporaryDirectory(dir=arguments.data) as name:
@@ -55,12 +62,14 @@ def main():
                     processes.append(start([synod, "replica", "--config", folder / f"replica-{number}.toml", "--init"], log))
                 listen = ["--listen", f"127.0.0.1:{gateway}"]
                 processes.append(start([synod, "gateway", "--config", folder / "client.toml", *listen], log))
-                options = ["--port", redis, "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--dir", folder]
+                options = ["--port", redis, "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--dir", folder]
                 command = [arguments.redis / "redis-server", *options]
                 processes.append(subprocess.Popen(list(map(str, command)), stdout=log))
                 time.sleep(1)
                 for _ in range(arguments.rounds):
                     for system, port in (("Synod", gateway), ("Redis", redis)):
+                        if any(process.poll() is not None for process in processes):
+                            raise SystemExit(f"{(folder / 'log').read_text()}\na server has ended")
                         for test, figures in benchmark(port, arguments).items():
                             found.setdefault((test, system), []).append(figures)
             finally:

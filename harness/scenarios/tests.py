@@ -16,6 +16,8 @@ import unittest
 from unittest import mock
 
 sys.dont_write_bytecode = True
+import by_hand
+import clients
 import pairs
 import runs
 import targets
@@ -147,6 +149,8 @@ class Programs(unittest.TestCase):
                 done = subprocess.run([program, "--help"], capture_output=True, text=True, timeout=60)
                 self.assertEqual((done.returncode, done.stderr), (0, ""))
                 self.assertIn("usage", done.stdout)
+                if any(f"import {module.stem}" in program.read_text() or f"from {module.stem} " in program.read_text() for module in HERE.glob("*.py")):
+                    self.assertIn("sys.dont_write_bytecode = True", program.read_text(), "a cache would mark later builds as dirty")
 
 
 class Faults(unittest.TestCase):
@@ -174,6 +178,24 @@ class Faults(unittest.TestCase):
         made_up = MadeUpRuns(lambda flags: {"acknowledged_total": 10_000 * flags["--outstanding"]}, repeat=2)
         targets.slots(made_up)
         self.assertEqual(made_up.values_of("--outstanding"), [64, 1024, 16384, 1024, 64, 16384])
+
+    def test_clients_are_resumed_only_with_the_same_settings(self):
+        with tempfile.TemporaryDirectory() as out:
+            path = pathlib.Path(out, "clients.json")
+            path.write_text(json.dumps({**clients.resumed(path, {"seconds": 5}), "runs": {"synod": {}}}))
+            self.assertIn("synod", clients.resumed(path, {"seconds": 5})["runs"])
+            with self.assertRaisesRegex(SystemExit, "--out"):
+                clients.resumed(path, {"seconds": 2})
+
+    def test_a_server_that_never_gets_ready_is_given_up(self):
+        with tempfile.NamedTemporaryFile("w") as log, mock.patch.object(by_hand, "READY_S", 0):
+            with self.assertRaisesRegex(SystemExit, "does not start"):
+                by_hand.start([sys.executable, "-c", "import time; time.sleep(600)"], log)
+
+    def test_a_script_that_is_killed_cleans_up(self):
+        script = "import endings, os, time\nendings.clean_up_on_signals()\ntry: os.kill(os.getpid(), 15); time.sleep(600)\nfinally: print('clean')"
+        done = subprocess.run([sys.executable, "-B", "-c", script], cwd=HERE, capture_output=True, text=True)
+        self.assertEqual((done.returncode, done.stdout), (143, "clean\n"))
 
     def test_slices_excuse_only_the_pauses_of_the_load(self):
         made_up = MadeUpRuns(None)
