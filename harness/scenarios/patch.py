@@ -8,7 +8,7 @@
 
 The patch is applied to a copy of the last commit, and your files stay as they are. All three take turns on an emulated Ethernet,
 with the same checks; flags after `--` are those of `synod run`. `synod diff` then says what the patch has changed and how certain
-that is, and `synod report` sets the patched baseline beside Synod. Needs Python 3.8, git and cargo. Exit code 1: a run failed.
+that is, and `synod report` sets the patched baseline beside Synod. Needs Python 3.8, git and cargo, and protoc for etcd. Exit code 1: a run failed.
 """
 
 import argparse
@@ -19,7 +19,7 @@ import time
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 LIBRARIES = ("raft-rs", "openraft", "omnipaxos")
-SERVERS = ("etcd", "etcd-tuned", "etcd-batched", "zookeeper", "nats", "redis")
+SERVERS = ("etcd", "etcd-tuned", "etcd-batched", "zookeeper", "nats", "nats-default", "redis")
 
 
 def must(*command, **options):
@@ -32,7 +32,9 @@ def build(checkout, system):
     """Returns the program. It is not built where `synod` builds the baselines, so that no patched one is ever taken for them."""
     package = "synod-external" if system in SERVERS else f"synod-baseline-{system}"
     target = TOP / "target/patch"
-    must("cargo", "build", "--release", "--package", package, "--target-dir", target, cwd=checkout / "harness/baselines")
+    # Only the client of etcd needs protoc.
+    features = ["--no-default-features"] if system in SERVERS and not system.startswith("etcd") else []
+    must("cargo", "build", "--release", "--package", package, *features, "--target-dir", target, cwd=checkout / "harness/baselines")
     return target / "release" / ("external" if system in SERVERS else package)
 
 
@@ -55,7 +57,7 @@ def measure(arguments, flags, folders):
     transport = [] if arguments.system in SERVERS else ["--transport", arguments.transport]
     rival = ["--system", arguments.system, *transport]
     turns = [("synod", "patched", [])] + [(name, name, [*rival, "--programs", folder]) for name, folder in folders.items()]
-    network = [] if "--network" in flags else ["--network", "ethernet"]
+    network = [] if any(flag.partition("=")[0] == "--network" for flag in flags) else ["--network", "ethernet"]
     failed = 0
     for nth in range(arguments.repeat):
         for name, folder, own in turns[nth % 3 :] + turns[: nth % 3]:
@@ -63,7 +65,7 @@ def measure(arguments, flags, folders):
             command = [arguments.synod, "run", *own, *network, *flags, "--out", arguments.out / folder, "--name", f"{name}-{nth + 1}"]
             done = subprocess.run(list(map(str, command)), capture_output=True, text=True)
             if done.returncode == 2:
-                raise SystemExit(done.stderr.splitlines()[-1])
+                raise SystemExit(done.stderr.strip())
             failed += done.returncode != 0
     return failed
 
