@@ -8,8 +8,8 @@
 //!
 //! 1. Only a leader that is established changes anything, so nothing from earlier leaders is open. It also waits until its
 //!    own slots are chosen. Otherwise the change could outlive its leader in a slot that the next ones don't reach, and be
-//!    recovered when the voters are no longer those for which it was checked. As it is, the first no-op of the next leader
-//!    settles it. (Safety does not depend on this wait, and earlier releases lack it.)
+//!    recovered when the voters are no longer those for which it was checked. As it is, it is settled as soon as a later
+//!    leader has had a value of its own chosen. (Safety does not depend on this wait, and earlier releases lack it.)
 //! 2. It proposes nothing above *s* until *s* is chosen. So each slot has one set of voters, and who proposes in a slot
 //!    knows its voters.
 //! 3. It proposes the next change only when a slot above *s* is chosen. Whoever accepted that slot has noted, durably and

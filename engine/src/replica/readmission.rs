@@ -74,6 +74,10 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
+        // That change was checked with this replica's vote. Whoever wants it asks again.
+        leader
+            .waiting_change
+            .take_if(|change| change.replica() != replica);
         let is_next = leader.in_flight_slots() == 0 && leader.waiting_change.is_none();
         if is_next && self.persist.has_room() {
             self.counters.readmissions_proposed += 1;

@@ -98,6 +98,20 @@ fn a_change_waits_until_every_slot_before_it_is_chosen_and_no_command_overtakes_
     assert_eq!(one.receive(2, accepted(ballot, 2)), [to(&[2, 3], proposal)]);
 }
 
+/// Without the third, the second could never be readmitted.
+#[test]
+fn a_change_that_still_waits_is_given_up_when_another_voter_has_lost_its_disk() {
+    let removal = VoterChange::Remove(ReplicaId(3)).encode();
+    for (emptied, next) in [(2, readmission(2, 77).encode()), (3, removal)] {
+        let (mut one, ballot) = with_a_fourth();
+        one.step(Input::Entry(request(9).into()));
+        change(&mut one, VoterRequest::Remove(ReplicaId(3)));
+        one.receive(emptied, joining(0));
+        let sent = one.receive(5 - emptied, accepted(ballot, 2));
+        assert_eq!(sent[0].message, accept(ballot, 3, 2, next), "{emptied}");
+    }
+}
+
 #[test]
 fn a_change_is_followed_by_a_slot_of_the_new_voters_even_if_nobody_sends_anything() {
     let (mut one, ballot) = with_a_fourth();
