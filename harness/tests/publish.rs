@@ -235,6 +235,20 @@ fn listed_commands_are_run_once_and_their_data_is_kept_without_paths() {
     assert!(said.contains("the contents have changed since"), "{said}");
 }
 
+/// The runs of the published results that are not kept from an earlier edition.
+fn runs_of_this_edition(contents: &str) -> usize {
+    let contents: toml::Table = contents.parse().expect("TOML");
+    let listed = contents["result"].as_array().expect("a list").iter();
+    let own = listed.filter(|result| result.get("kept_from").is_none());
+    let folders = own.map(|result| published().join(result["name"].as_str().expect("a name")));
+    let found = Command::new("find")
+        .args(folders)
+        .args(["-name", "latency.hlog"])
+        .output();
+    let found = found.expect("there is find").stdout;
+    String::from_utf8_lossy(&found).lines().count()
+}
+
 #[test]
 fn the_site_needs_nothing_outside_its_folder() {
     let site = directory();
@@ -246,6 +260,12 @@ fn the_site_needs_nothing_outside_its_folder() {
     assert_eq!(
         trust.contains("is kept from an earlier edition"),
         contents.contains("\nkept_from = ")
+    );
+    let front = std::fs::read_to_string(site.path().join("index.html")).expect("written");
+    let runs = runs_of_this_edition(&contents);
+    assert!(
+        front.contains(&format!("Each of the {runs} runs")),
+        "{runs}"
     );
     let questions = [
         "throughput",
