@@ -254,16 +254,11 @@ impl Config {
         (records.min(PEER_SLOTS_MAX)).max(self.limits.window_slots_max as usize)
     }
 
-    /// Bytes of records that may wait in the WAL: the limit on unsynced bytes, one batch beyond it, promises, and
-    /// everything that a new leader proposes again at once, which is at most what the promises list, in the largest possible
-    /// cluster. The leader's own promise is durable by then, and with it everything written before.
+    /// Bytes of records that may wait in the WAL: the limit on unsynced bytes, promises, one value beyond that, and as much again for the
+    /// few short records that never wait. That value may be of a leader with other limits.
     pub fn wal_pending_bytes_max(&self) -> usize {
-        let slot = self.limits.batch_bytes_max + UNSYNCED_RECORD_BYTES;
-        let promise = self.accept_ahead_bytes_max()
-            + self.accept_ahead_slots_max() as usize * UNSYNCED_RECORD_BYTES;
-        unsynced_with_promises_max(self.limits.unsynced_bytes_max)
-            + 2 * slot
-            + usize::from(REPLICAS_MAX) * promise
+        let slot = BATCH_BYTES_CEILING + UNSYNCED_RECORD_BYTES;
+        unsynced_with_promises_max(self.limits.unsynced_bytes_max) + 2 * slot
     }
 }
 

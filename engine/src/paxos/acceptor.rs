@@ -215,7 +215,9 @@ impl Acceptor {
         if bytes > ahead.bytes {
             bytes = slots.open_bytes_below(accept.slot) + accept.value.len();
         }
-        if accept.slot.0 - slots.commit_index().0 > ahead.slots || bytes > ahead.bytes {
+        // One value always fits, since it may stem from a time when the limits were higher.
+        let open = accept.slot.0 - slots.commit_index().0;
+        if open > ahead.slots || open > 1 && bytes > ahead.bytes {
             self.counters.accepts_too_far_ahead += 1;
             self.note_gap();
             return AcceptVerdict::TooFarAhead;

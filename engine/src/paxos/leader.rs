@@ -44,7 +44,7 @@ pub struct Leader {
     /// The slot of this leader's first no-op. Once it is chosen, everything before it is chosen as well, and clients
     /// are served.
     barrier: Slot,
-    /// What this leader recovered and has not proposed yet, because it waits for a change of voters.
+    /// What this leader recovered and has not proposed yet, because it waits for a change of voters or for its disk.
     pub recovered: VecDeque<Value>,
     pub references: References,
     /// The slot of a change of voters that is proposed and not chosen yet. Nothing is proposed above it.

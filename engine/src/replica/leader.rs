@@ -205,9 +205,11 @@ impl Replica {
         self.propose_recovered(now, out);
     }
 
-    /// Proposes what Phase 1 found, up to the next change of voters that is not chosen yet.
+    /// Proposes what Phase 1 found, up to the next change of voters that is not chosen yet. It waits for the disk like any other
+    /// value: earlier leaders may have had far wider windows.
     pub(super) fn propose_recovered(&mut self, now: Time, out: &mut Output) {
         while let Role::Leader(leader) = &mut self.role
+            && self.persist.has_room()
             && !leader.awaits_change()
             && let Some(value) = leader.recovered.pop_front()
         {

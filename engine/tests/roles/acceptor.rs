@@ -177,7 +177,7 @@ proptest! {
         };
         let mut open = 0;
         for (slot, length) in (committed + 1..).zip(lengths) {
-            let fits = slot - committed <= slots && open + length <= bytes;
+            let fits = slot == committed + 1 || slot - committed <= slots && open + length <= bytes;
             let wanted = if fits { AcceptVerdict::Accept } else { AcceptVerdict::TooFarAhead };
             prop_assert_eq!(fixture.accept(ballot(2, 2), slot, length), wanted);
             if !fits {

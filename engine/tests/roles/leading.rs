@@ -123,6 +123,36 @@ fn what_it_proposes_itself_may_go_ahead_as_far_as_it_must() {
     assert!(one.replica.serves());
 }
 
+/// The WAL ends the process if more waits in it than the limits of this replica allow.
+#[test]
+fn values_of_a_leader_with_higher_limits_are_proposed_as_the_disk_takes_them() {
+    let mut config = config(3);
+    config.limits.batch_bytes_max = 16 << 10;
+    config.limits.request_bytes_max = 16 << 10;
+    config.limits.command_bytes_max = 8 << 10;
+    config.limits.window_bytes_max = 32 << 10;
+    config.limits.unsynced_bytes_max = 64 << 10;
+    let mut one = One::new(config);
+    let own = one.stand();
+    let old: Vec<_> = (1..=4).map(|slot| (slot, ballot(0, 2), "")).collect();
+    let Message::Promise(mut promised) = promise(own, 0, &old) else {
+        unreachable!("it makes promises");
+    };
+    for accepted in &mut promised.accepted {
+        accepted.value = vec![0; 1 << 20].into();
+    }
+    one.disk_hangs = true;
+    one.receive(2, Message::Promise(promised));
+    assert_eq!(one.count(metrics::PROPOSALS), 1);
+    one.disk_hangs = false;
+    for _ in 1..=4 {
+        one.disk();
+    }
+    one.receive(2, accepted(own, 5));
+    one.disk();
+    assert!(one.replica.serves());
+}
+
 #[test]
 fn what_a_quorum_holds_as_chosen_is_fetched_before_anything_is_proposed() {
     let mut one = One::new(config(3));

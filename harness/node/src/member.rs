@@ -18,7 +18,6 @@ use synod_process::environment::Build;
 use synod_process::failure::usage;
 use synod_process::log;
 use synod_process::random::random_u64;
-use synod_storage::config::GROUP_BYTES_MAX;
 use synod_storage::{DataDirectory, FileSnapshots, FileWal, OpenReport, OperatorLog, Replayed};
 use synod_transport::{Cipher, DirectNetwork, Woken};
 
@@ -163,7 +162,7 @@ fn read_disk<M: StateMachine>(
 ) -> anyhow::Result<Opening<M>> {
     let started = Instant::now();
     let mut storage = config.storage.clone();
-    storage.pending_bytes_max = config.engine.wal_pending_bytes_max().max(GROUP_BYTES_MAX);
+    storage.pending_bytes_max = config.engine.wal_pending_bytes_max();
     let data = DataDirectory::open(storage).map_err(|error| not_opened(config, &error))?;
     let value_bytes_max = check_values(config, data.segment_bytes())?;
     let mut snapshots = data.open_snapshots().map_err(usage)?;
