@@ -375,7 +375,6 @@ impl Renewable for Mesh {
     fn renew(&self, identity: Identity) -> Result<(), TransportError> {
         let replica = self.local.replica.expect("a mesh is a replica's");
         identity.expect_name(&crate::identity::replica_name(self.local.cluster, replica))?;
-        identity.expect_alive()?;
         let accepting = endpoint::server_config(
             &identity,
             (self.local.version, self.mtu_max),

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use rustls::pki_types::CertificateDer;
 
 use crate::TransportError;
+use crate::certificate::Revoked;
 use crate::counters::Counters;
 use crate::handshake::HandshakeError;
 use crate::identity::Identity;
@@ -45,6 +46,14 @@ impl Renewal {
             Err(_) => target.counters().certificate_renewals_refused.add(1),
         }
         renewed
+    }
+
+    /// Replaces only the list of revoked certificates. That works even if the own certificate has expired.
+    pub fn revoke(&self, revoked: Revoked) -> Result<(), TransportError> {
+        match self.0.upgrade() {
+            Some(target) => target.renew(target.identity().with_revoked(revoked)),
+            None => Ok(()),
+        }
     }
 
     /// Counts a failed attempt to read new files.

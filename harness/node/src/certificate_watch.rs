@@ -142,7 +142,7 @@ impl Watch {
         let revoked = revoked.union(&identity.revoked());
         let count = revoked.len();
         if *identity.revoked() != revoked {
-            match self.renewal.renew(identity.with_revoked(revoked)) {
+            match self.renewal.revoke(revoked) {
                 Ok(()) => tracing::info!("revoked certificates: {count}"),
                 Err(error) => {
                     tracing::warn!("the list of revoked keys is not used either: {error}")
@@ -281,6 +281,27 @@ mod tests {
 
         std::fs::rename(&path, directory.path().join("moved")).unwrap();
         watch.look(true, Clock::default());
+        assert_eq!(network.renewal().identity().unwrap().revoked().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_key_is_revoked_although_the_own_certificate_has_expired() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, now) = (directory.path(), Clock::default().now());
+        let set = CertificateSet::make(path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
+        set.issue(&Holder::Replica(ReplicaId(1)), Life::days(now, 30))
+            .unwrap();
+        let time = Arc::new(AtomicU64::new(now));
+        let read = Arc::clone(&time);
+        let clock = Clock::new(move || read.load(Ordering::Relaxed));
+        let certificates = certificates_in(path);
+        let config = only_replica(certificates.load().unwrap().with_clock(clock.clone()));
+        let (network, _inbox) = synod_transport::start(config).unwrap();
+        let mut watch = Watch::new(certificates, network.renewal());
+
+        time.store(now + 31 * DAY_S, Ordering::Relaxed);
+        std::fs::write(path.join("revoked.txt"), "ab".repeat(32)).unwrap();
+        watch.look(true, clock);
         assert_eq!(network.renewal().identity().unwrap().revoked().len(), 1);
     }
 

@@ -114,6 +114,7 @@ impl Endpoint {
     ) -> Result<Endpoint, TransportError> {
         check_mtu_max(config.mtu_max)?;
         let local = Local::of(config);
+        config.identity.expect_alive()?;
         let mut credentials = Credentials::new(config.identity.clone(), &local, counters)?;
         if let Some(seed) = seed {
             seed.apply_to_calls(&mut credentials.dialling);

@@ -23,7 +23,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Fails if nobody would accept the certificate.
+    /// Fails if the certificate is that of another replica.
     pub fn new(
         identity: Identity,
         local: &Local,
@@ -31,7 +31,6 @@ impl Credentials {
     ) -> Result<Credentials, TransportError> {
         let replica = local.replica.expect("only replicas accept connections");
         identity.expect_name(&replica_name(local.cluster, replica))?;
-        identity.expect_alive()?;
         Ok(Credentials {
             accepting: endpoint::accepting_config(&identity, local.version, counters)?,
             dialling: endpoint::dialling_config(&identity, (Role::Peer, local.version))?,
