@@ -1,4 +1,4 @@
-//! Replacing the certificates of a running replica.
+//! Replacing the certificates of a running replica or client.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -32,7 +32,7 @@ impl Renewal {
         Renewal(target)
     }
 
-    /// Uses `identity` for new connections. Existing ones continue, unless their certificate has now been revoked.
+    /// Uses `identity` for new connections. Existing ones continue, but a replica closes those whose certificate has now been revoked.
     /// The cipher remains the same, and after an error nothing has changed.
     pub fn renew(&self, identity: Identity) -> Result<(), TransportError> {
         let Some(target) = self.0.upgrade() else {

@@ -4,6 +4,7 @@ mod dropped;
 mod learned;
 mod misused;
 mod orders;
+mod renewed;
 mod sought;
 
 use std::collections::HashMap;

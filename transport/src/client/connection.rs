@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use synod_engine::ids::{ReplicaId, ReplicaSet};
 use tokio::sync::{mpsc, watch};
 
-use super::dialling::Dialling;
+use super::credentials::Credentials;
 use super::orders::{Callee, Calling, Orders};
 use super::persistence::Persistence;
 use super::refusal::Refusal;
 use super::replica::Attempt;
 use super::shared::Shared;
 use crate::address::Address;
+use crate::clock::Clock;
 use crate::handshake::{HandshakeError, Local};
 use crate::lookup::Lookup;
 use crate::rate_limited_log;
@@ -33,7 +34,7 @@ pub struct Dialler {
     pub clients: Arc<Shared>,
     pub orders: Arc<Orders>,
     pub held: mpsc::Sender<()>,
-    pub dialling: Dialling,
+    pub credentials: Arc<Credentials>,
     pub lookup: Lookup,
     /// Its address in the configuration, if it is listed there.
     pub listed: Option<Address>,
@@ -252,10 +253,15 @@ impl Dialler {
 
     async fn dial_at(&self, address: SocketAddr) -> Result<Calling, HandshakeError> {
         let mut from_other_port = self.persistence.leaves_port();
+        let dialling = self.credentials.dialling();
         // Otherwise no ticket would be left when the replica returns.
         if self.persistence.is_doubtful() {
             match self
-                .call(address, &self.dialling.inquiry, from_other_port)
+                .call(
+                    address,
+                    (&dialling.inquiry, &dialling.clock),
+                    from_other_port,
+                )
                 .await
             {
                 Err(error) if error.is_answer_to_inquiry() => from_other_port = false,
@@ -263,14 +269,18 @@ impl Dialler {
             }
             self.note(Attempt::Answered);
         }
-        self.call(address, &self.dialling.handshake, from_other_port)
-            .await
+        self.call(
+            address,
+            (&dialling.handshake, &dialling.clock),
+            from_other_port,
+        )
+        .await
     }
 
     async fn call(
         &self,
         address: SocketAddr,
-        config: &quinn::ClientConfig,
+        (config, clock): (&quinn::ClientConfig, &Clock),
         from_other_port: bool,
     ) -> Result<Calling, HandshakeError> {
         let mut local = self.local;
@@ -279,7 +289,7 @@ impl Dialler {
             replica: self.replica,
             address,
             config: config.clone(),
-            clock: self.dialling.clock.clone(),
+            clock: clock.clone(),
             local,
             from_other_port,
             clients: Arc::clone(&self.clients),

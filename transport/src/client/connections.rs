@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::connection::Dialler;
-use super::dialling::Dialling;
+use super::credentials::Credentials;
 use super::network::ClientNetwork;
 use super::orders::Orders;
 use super::persistence::Persistence;
@@ -30,7 +30,7 @@ pub struct Connections {
     pub shared: Arc<Shared>,
     number: SiblingNumber,
     pub config: ClientConfig,
-    dialling: Dialling,
+    pub credentials: Arc<Credentials>,
     network: Arc<ClientNetwork>,
     tasks: Vec<AbortHandle>,
     /// Ends when the replicas know that the connections are closed.
@@ -48,21 +48,25 @@ impl Connections {
             .client(config.cluster)
             .and_then(|_| identity.expect_alive())
             .map_err(crate::TransportError::from)?;
-        let dialling = Dialling::new(identity)?;
+        let credentials = Credentials::new(config.cluster, identity)?;
         let network = Arc::new(ClientNetwork::start(&config)?);
-        Connections::over(network, dialling, config)
+        Connections::over(network, credentials, config)
     }
 
     /// Begins to connect once more to the leader, from the same sockets.
     pub fn beside(&self) -> Result<Arc<Connections>, ClientError> {
         let mut config = self.config.clone();
         config.seed = super::token()?;
-        Connections::over(Arc::clone(&self.network), self.dialling.clone(), config)
+        Connections::over(
+            Arc::clone(&self.network),
+            Arc::clone(&self.credentials),
+            config,
+        )
     }
 
     fn over(
         network: Arc<ClientNetwork>,
-        dialling: Dialling,
+        credentials: Arc<Credentials>,
         config: ClientConfig,
     ) -> Result<Arc<Connections>, ClientError> {
         let replicas = config.replicas.iter().map(|(replica, _)| *replica);
@@ -74,7 +78,7 @@ impl Connections {
             number: network.orders.siblings.join(&shared),
             shared,
             config,
-            dialling,
+            credentials,
             network,
             tasks: Vec::new(),
             held,
@@ -88,7 +92,7 @@ impl Connections {
             clients: Arc::clone(&self.shared),
             orders: Arc::clone(&self.network.orders),
             family: self.network.family,
-            dialling: self.dialling.clone(),
+            credentials: Arc::clone(&self.credentials),
             config: self.config.clone(),
             hold: hold.clone(),
         };
@@ -130,7 +134,7 @@ struct Diallers {
     clients: Arc<Shared>,
     orders: Arc<Orders>,
     family: Family,
-    dialling: Dialling,
+    credentials: Arc<Credentials>,
     config: ClientConfig,
     hold: mpsc::Sender<()>,
 }
@@ -143,7 +147,7 @@ impl Diallers {
             clients: Arc::clone(&self.clients),
             orders: Arc::clone(&self.orders),
             held: self.hold.clone(),
-            dialling: self.dialling.clone(),
+            credentials: Arc::clone(&self.credentials),
             lookup: Lookup::new(address.clone(), self.family, config.resolver.clone()),
             listed: is_listed.then(|| address.clone()),
             failing_since: None,

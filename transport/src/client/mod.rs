@@ -8,6 +8,7 @@ mod arrived;
 mod closed_ports;
 mod connection;
 mod connections;
+mod credentials;
 mod detached;
 mod dialling;
 mod error;
@@ -71,7 +72,7 @@ pub struct ClientConfig {
     pub replicas: Vec<(ReplicaId, Address)>,
     /// Resolves host names.
     pub resolver: Resolver,
-    /// The client's certificate and key, and the CA of the cluster.
+    /// The client's certificate and key, and the CA of the cluster. [`Client::renewal`] replaces them later.
     pub identity: Identity,
     /// The deadline for each command, and for opening the session.
     pub deadline: Duration,

@@ -13,7 +13,7 @@ use super::{CLUSTER, REPLICA, address, identities, search};
 use crate::address::Address;
 use crate::client::connection::Dialler;
 use crate::client::connections::local;
-use crate::client::dialling::Dialling;
+use crate::client::credentials::Credentials;
 use crate::client::member::Member;
 use crate::client::orders::{Call, Orders, Waiting};
 use crate::client::persistence::Persistence;
@@ -45,14 +45,14 @@ impl Process {
         let resolver = Resolver::new(|_, _| Ok(vec![address(7), address(1)]));
         let orders = Arc::new(Orders::default());
         let [_, identity] = identities();
-        let dialling = Dialling::new(&identity).expect("TLS");
+        let credentials = Credentials::new(CLUSTER, &identity).expect("TLS");
         let of_client = |seed| {
             let clients = Arc::new(Shared::new(search(), Arc::clone(&orders)));
             let dialler = Dialler {
                 clients: Arc::clone(&clients),
                 orders: Arc::clone(&orders),
                 held: mpsc::channel(1).0,
-                dialling: dialling.clone(),
+                credentials: Arc::clone(&credentials),
                 lookup: Lookup::new(replica.clone(), Family::V4, resolver.clone()),
                 listed: None,
                 failing_since: None,

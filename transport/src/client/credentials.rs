@@ -1,0 +1,65 @@
+//! The certificate with which a client calls, which can be renewed while the client runs.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use synod_engine::ids::ClusterId;
+
+use super::Client;
+use super::dialling::Dialling;
+use crate::counters::Counters;
+use crate::identity::Identity;
+use crate::renewal::{Renewable, Renewal};
+use crate::{Holder, TransportError};
+
+/// They are shared by all clients that were made from the same one.
+pub struct Credentials {
+    cluster: ClusterId,
+    current: Mutex<(Identity, Dialling)>,
+    counters: Counters,
+}
+
+impl Client {
+    /// A handle that gives this client a renewed certificate, and with it all that share its connections or sockets. Sessions and
+    /// connections go on, even if a replica's key is now revoked. The next connections use the new certificate, which has to name the same client.
+    pub fn renewal(&self) -> Renewal {
+        Renewal::new(&self.connections.credentials)
+    }
+}
+
+impl Credentials {
+    pub fn new(cluster: ClusterId, identity: &Identity) -> Result<Arc<Self>, TransportError> {
+        Ok(Arc::new(Credentials {
+            cluster,
+            current: Mutex::new((identity.clone(), Dialling::new(identity)?)),
+            counters: Counters::default(),
+        }))
+    }
+
+    /// The settings for the next call.
+    pub fn dialling(&self) -> Dialling {
+        self.lock().1.clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (Identity, Dialling)> {
+        self.current.lock().expect("no holder of them panics")
+    }
+}
+
+impl Renewable for Credentials {
+    fn renew(&self, identity: Identity) -> Result<(), TransportError> {
+        // The sessions belong to that name.
+        let name = Holder::Client(self.identity().client(self.cluster)?).name(self.cluster);
+        identity.expect_name(&name)?;
+        let dialling = Dialling::new(&identity)?;
+        *self.lock() = (identity, dialling);
+        Ok(())
+    }
+
+    fn identity(&self) -> Identity {
+        self.lock().0.clone()
+    }
+
+    fn counters(&self) -> &Counters {
+        &self.counters
+    }
+}
