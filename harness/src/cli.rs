@@ -331,8 +331,8 @@ Examples:\n\
 Nothing is overwritten except by --renew. After an interruption, run the same command again. ca.key signs all of the\n\
 certificates and is needed for nothing else: keep it away from the replicas.\n\
 \n\
-Replicas look at their files every few seconds, and at once on SIGHUP. They take in new ones without a restart and\n\
-without breaking a connection. Unusable files are reported in the log, and the old ones stay in use. From fourteen days\n\
+Replicas and gateways look at their files every few seconds, and at once on SIGHUP. They take in new ones without a\n\
+restart or a broken connection. Unusable files are reported in the log, and the old ones stay in use. From fourteen days\n\
 before its certificate expires, a replica warns once a day; its status has the counter certificate_expires_s.\n\
 \n\
 To revoke a key, add the fingerprint from --show as a line to revoked.txt beside the ca.pem of every replica, or to the\n\

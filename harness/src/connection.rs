@@ -64,20 +64,7 @@ pub async fn resolve_members(arguments: &ConnectionArguments) -> anyhow::Result<
 pub fn resolve(arguments: &ConnectionArguments) -> anyhow::Result<ClientConfig> {
     let file = arguments.config.as_deref().map(ClientFile::load);
     let file = file.transpose()?;
-    let certificates = file.as_ref().map(|file| &file.certificates);
-    let path = |flag: &Option<PathBuf>, name: &str, of_file: Option<&PathBuf>| {
-        flag.clone().or_else(|| of_file.cloned()).ok_or_else(|| {
-            usage(format!(
-                "--{name} is missing; give it, or a file with --config"
-            ))
-        })
-    };
-    let certificates = Certificates {
-        ca: path(&arguments.ca, "ca", certificates.map(|c| &c.ca))?,
-        cert: path(&arguments.cert, "cert", certificates.map(|c| &c.cert))?,
-        key: path(&arguments.key, "key", certificates.map(|c| &c.key))?,
-        revoked: certificates.and_then(|c| c.revoked.clone()),
-    };
+    let certificates = certificates_of(arguments, file.as_ref())?;
     let cluster = arguments
         .cluster
         .as_ref()
@@ -116,6 +103,32 @@ pub fn resolve(arguments: &ConnectionArguments) -> anyhow::Result<ClientConfig> 
     let mut config = client_config(cluster, replicas, certificates.load()?)?;
     config.deadline = Duration::from_millis(deadline_ms);
     Ok(config)
+}
+
+/// The files from which [`resolve`] reads the certificates.
+pub fn certificates(arguments: &ConnectionArguments) -> anyhow::Result<Certificates> {
+    let file = arguments.config.as_deref().map(ClientFile::load);
+    certificates_of(arguments, file.transpose()?.as_ref())
+}
+
+fn certificates_of(
+    arguments: &ConnectionArguments,
+    file: Option<&ClientFile>,
+) -> anyhow::Result<Certificates> {
+    let certificates = file.map(|file| &file.certificates);
+    let path = |flag: &Option<PathBuf>, name: &str, of_file: Option<&PathBuf>| {
+        flag.clone().or_else(|| of_file.cloned()).ok_or_else(|| {
+            usage(format!(
+                "--{name} is missing; give it, or a file with --config"
+            ))
+        })
+    };
+    Ok(Certificates {
+        ca: path(&arguments.ca, "ca", certificates.map(|c| &c.ca))?,
+        cert: path(&arguments.cert, "cert", certificates.map(|c| &c.cert))?,
+        key: path(&arguments.key, "key", certificates.map(|c| &c.key))?,
+        revoked: certificates.and_then(|c| c.revoked.clone()),
+    })
 }
 
 fn replica_flag(text: &str) -> anyhow::Result<(ReplicaId, Address)> {

@@ -56,6 +56,7 @@ pub fn run(arguments: GatewayArguments) -> anyhow::Result<()> {
     let files = arguments.tls_cert.zip(arguments.tls_key);
     let options = Options {
         cluster,
+        certificates: connection::certificates(&arguments.connection)?,
         reads: arguments.consistency,
         listen: arguments.listen,
         tls: files.map(|(cert, key)| TlsFiles {
@@ -82,5 +83,6 @@ Examples:\n\
 \n\
 Any number of gateways can serve the same cluster, also one beside each application. Clients notice nothing of a new\n\
 leader but a pause. Once it has found one, a gateway prints one line to stdout: ready gateway listen=… tls=…\n\
+The certificate for the cluster is read again when its files change, and at SIGHUP; that of --tls-cert only at a start.\n\
 `redis-cli info` shows its limits and what has met them; docs/redis.md lists the commands and what differs from Redis.\n\
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 failed, 2 wrong usage, configuration or certificate.";

@@ -1,5 +1,6 @@
 //! Redis clients in front of a cluster.
 
+mod renewal;
 mod tools;
 mod waiting;
 

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use synod_engine::machine::kv::{Outcome, Outcomes, Step, Steps, StepsReply, UnixMs};
 use synod_engine::wire::client::LENGTH_BYTES;
 use synod_transport::client::{OUTSTANDING_BYTES_MAX, SessionError};
-use synod_transport::{Client, ClientConfig, ClientError};
+use synod_transport::{Client, ClientConfig, ClientError, Renewal};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -87,6 +87,11 @@ impl Cluster {
             reader: Room::new(Client::observe(config)?),
             sessions: std::array::from_fn(|_| Room::new(Mutex::default())),
         })
+    }
+
+    /// It renews the certificate of all sessions, since they are made from the reader.
+    pub fn renewal(&self) -> Renewal {
+        self.reader.inner.renewal()
     }
 
     /// Opens the first session, which needs a leader.

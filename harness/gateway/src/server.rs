@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
+use synod_node::certificate_watch;
+use synod_node::certificates::Certificates;
 use synod_node::choices::Consistency;
 use synod_node::client_failure::failed;
 use synod_process::failure::usage;
@@ -45,6 +47,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 pub struct Options {
     /// Where the cluster is, and who asks.
     pub cluster: ClientConfig,
+    /// The files of that identity, which are watched for a renewal.
+    pub certificates: Certificates,
     /// How commands that only read are answered.
     pub reads: Consistency,
     /// Where Redis clients find the gateway.
@@ -84,8 +88,10 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
         outstanding_max: OUTSTANDING_MAX,
         ..options.cluster
     };
+    let cluster = Cluster::open(config).map_err(failed)?;
+    certificate_watch::start(options.certificates, cluster.renewal())?;
     let gateway = Arc::new(Gateway {
-        cluster: Cluster::open(config).map_err(failed)?,
+        cluster,
         shared: Shared::new(password, options.reads, options.connections_max),
         acceptor,
     });

@@ -1,4 +1,4 @@
-//! Looks after the certificates of a running replica: takes in new files, and tells ahead that they end.
+//! Looks after the certificates of a running replica or gateway: takes in new files, and tells ahead that they end.
 //!
 //! It has a thread of its own, because a disk that hangs must not hold up the replica's turns.
 
