@@ -97,11 +97,14 @@ impl Sockets {
         sockets
     }
 
+    /// What these sockets reach, together with one that can be added for a member of the other family.
     pub fn family(&self) -> Family {
-        match (self.v4, self.v6) {
-            (Some(_), Some(_)) => Family::Both,
-            (Some(_), None) => Family::V4,
-            (None, _) => Family::V6,
+        let has =
+            |socket: Option<usize>, v4| socket.is_some() || UdpSocket::bind(any_port(v4)).is_ok();
+        match (has(self.v4, true), has(self.v6, false)) {
+            (true, true) => Family::Both,
+            (true, false) => Family::V4,
+            (false, _) => Family::V6,
         }
     }
 
@@ -127,6 +130,7 @@ impl Sockets {
                 return socket;
             }
         }
+        self.add_family(to.address.is_ipv4());
         let fits = |socket: &usize| {
             let local = self.all[*socket]
                 .as_ref()
@@ -139,6 +143,18 @@ impl Sockets {
             false => self.v6.or(self.v4),
         };
         own.or(shared).expect("there is always a socket")
+    }
+
+    /// A member that was added may be the first of its family. If no socket can be had, the call fails and is repeated.
+    fn add_family(&mut self, v4: bool) {
+        if [self.v6, self.v4][usize::from(v4)].is_some() {
+            return;
+        }
+        match bind(v4, &self.orders).map(|socket| self.add(socket)) {
+            Ok(socket) if v4 => self.v4 = Some(socket),
+            Ok(socket) => self.v6 = Some(socket),
+            Err(error) => self.log.warn(error.to_string()),
+        }
     }
 
     /// Closes the sockets that nobody would use again.
@@ -262,12 +278,16 @@ impl Sockets {
     }
 }
 
-/// Binds any free port.
-fn bind(v4: bool, orders: &Arc<Orders>) -> Result<Socket, TransportError> {
-    let address = match v4 {
+fn any_port(v4: bool) -> SocketAddr {
+    match v4 {
         true => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         false => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
-    };
+    }
+}
+
+/// Binds any free port.
+fn bind(v4: bool, orders: &Arc<Orders>) -> Result<Socket, TransportError> {
+    let address = any_port(v4);
     let refused = |source| TransportError::Bind { address, source };
     let datagrams = DatagramSocket::bind(address, true, Arc::default()).map_err(refused)?;
     // A socket of the runtime would also be watched for room, and the kernel tells of that after every datagram.
