@@ -41,6 +41,12 @@ impl TrainLimits {
         }
     }
 
+    /// Adds what another socket has found out.
+    pub fn restrict_to(&mut self, other: &TrainLimits) {
+        self.packets_max = self.packets_max.min(other.packets_max);
+        self.hosts.extend_from_slice(&other.hosts);
+    }
+
     /// The kernel has refused a train of so many packets, although it takes single ones for that address.
     pub fn note_refusal(&mut self, address: SocketAddr, packets: usize) {
         if (OLD_PACKETS_MAX + 1..=PACKETS_MAX).contains(&packets) {

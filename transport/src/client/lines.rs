@@ -27,6 +27,7 @@ use crate::identity::replica_name;
 use crate::limits::FRAGMENTS_FROM_BYTES_PER_S;
 use crate::paths::{PACKET_BYTES_MAX, Paths};
 use crate::seeded::Seed;
+use crate::train_limits::TrainLimits;
 
 /// Answers to datagrams that belong to no connection. If more are waiting, such an answer may be lost.
 const RESPONSES_MAX: usize = 64;
@@ -65,8 +66,7 @@ pub struct Lines {
     leader_watch: LeaderWatch,
     /// The end of the [`GRACE`] after a pause.
     timeouts_from: Option<Instant>,
-    /// The maximum number of packets sent at once.
-    pub packets_max: usize,
+    pub train_limits: TrainLimits,
 }
 
 impl Lines {
@@ -97,7 +97,7 @@ impl Lines {
             last_alarm: 0,
             leader_watch: LeaderWatch::default(),
             timeouts_from: None,
-            packets_max: usize::MAX,
+            train_limits: TrainLimits::new(usize::MAX),
         }
     }
 
@@ -205,7 +205,8 @@ impl Lines {
         let name = replica_name(to.local.cluster, to.replica);
         let discovery = self.paths.discovery(now, to.address, |_| None);
         let others = self.calls_to.entry(to.replica).or_default();
-        let is_one_of_few = *others < FRAGMENTING_CLIENTS_MAX && self.packets_max > 1;
+        let is_one_of_few =
+            *others < FRAGMENTING_CLIENTS_MAX && self.train_limits.to(to.address) > 1;
         let rate = is_one_of_few.then_some(FRAGMENTS_FROM_BYTES_PER_S);
         let (transport, settings) = endpoint::for_line(discovery, *others);
         let mut config = to.config.clone();
@@ -309,8 +310,9 @@ impl Lines {
         }
         while let Some(at) = self.connections.next_output() {
             let socket = self.write(at).expect("it is listed");
-            let (which, packets_max) = ((at, self.now), self.packets_max);
-            let transmit = self.connections.transmit(which, packets_max, buffer);
+            let connection = self.connections.get(at).expect("it is listed");
+            let packets_max = self.train_limits.to(connection.quic.remote_address());
+            let transmit = (self.connections).transmit((at, self.now), packets_max, buffer);
             if let Some(transmit) = transmit {
                 self.copy((at, socket), &transmit, buffer);
                 return Some((socket, transmit));

@@ -108,7 +108,7 @@ impl Turning {
     fn turn(&mut self) {
         let (now, mut bytes) = (Instant::now(), 0);
         self.lines.begin(now);
-        self.lines.packets_max = self.sockets.packets_max();
+        self.lines.train_limits = self.sockets.train_limits();
         // What found no room the last time comes first.
         if self.sockets.is_blocked() {
             self.sockets.flush();

@@ -23,6 +23,7 @@ use crate::driver::socket::DatagramSocket;
 use crate::lookup::Family;
 use crate::path::check_mtu_max;
 use crate::rate_limited_log::RateLimitedLog;
+use crate::train_limits::TrainLimits;
 
 /// A port that was taken more recently than this counts as another one, so that hundreds of clients that miss a replica
 /// don't take a port each.
@@ -112,9 +113,13 @@ impl Sockets {
         self.each().any(DatagramSocket::may_fragment)
     }
 
-    pub fn packets_max(&self) -> usize {
-        let each = self.each().map(|socket| socket.train_limits().lowest());
-        each.min().expect("there is always a socket")
+    /// The limits that suit every socket.
+    pub fn train_limits(&self) -> TrainLimits {
+        let mut limits = TrainLimits::new(usize::MAX);
+        for socket in self.each() {
+            limits.restrict_to(socket.train_limits());
+        }
+        limits
     }
 
     /// The socket from which to call. `uses` tells whether a connection still needs one.
@@ -260,7 +265,7 @@ impl Sockets {
     /// Sends datagrams from this socket, at the latest with the next [`Sockets::flush`].
     pub fn post(&mut self, socket: usize, transmit: Transmit, contents: Vec<u8>) {
         if let Some(socket) = &mut self.all[socket] {
-            let packets_max = socket.datagrams.train_limits().lowest();
+            let packets_max = socket.datagrams.train_limits().to(transmit.destination);
             socket.datagrams.post(transmit, contents, packets_max);
         }
     }
@@ -353,7 +358,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn trains_end_for_all_replicas_once_the_kernel_has_refused_one() {
+    async fn trains_end_only_for_the_host_for_which_the_kernel_has_refused_one() {
         let orders = Arc::default();
         let socket = bind(true, &orders).expect("a free port");
         let mut sockets = Sockets::new(Some(socket), None, &orders);
@@ -366,9 +371,11 @@ mod tests {
             segment_size: Some(1),
             src_ip: None,
         };
-        assert!(sockets.packets_max() > 1);
+        let hosts = [transmit.destination, ([127, 0, 0, 2], 7_000).into()];
+        let get_trains = |sockets: &Sockets| hosts.map(|host| sockets.train_limits().to(host) > 1);
+        assert_eq!(get_trains(&sockets), [true, true]);
         sockets.post(0, transmit, vec![0; 1_000]);
         sockets.flush();
-        assert_eq!(sockets.packets_max(), 1);
+        assert_eq!(get_trains(&sockets), [false, true]);
     }
 }
