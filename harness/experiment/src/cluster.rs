@@ -33,7 +33,6 @@ use synod_network::host::Host;
 use synod_network::hosts::Hosts as NetworkHosts;
 use synod_node::client_file::client_config;
 use synod_process::progress::Progress;
-use synod_process::usage::DISK_WRITTEN_BYTES;
 use synod_records::power_cut::Loss;
 use synod_transport::Client;
 
@@ -215,10 +214,7 @@ impl<'a> Cluster<'a> {
             let usage = self.members[id].usage()?.await?;
             match self.software {
                 Software::Servers(_) => *status = of_process(&usage),
-                Software::Replicas => {
-                    let written = usage.disk_bytes_written;
-                    status.metrics.set(DISK_WRITTEN_BYTES, written);
-                }
+                Software::Replicas => usage.note_written(&mut status.metrics),
             }
         }
         Ok(statuses)

@@ -7,7 +7,7 @@ use rustix::process::Pid;
 use synod_engine::wire::client::ReplicaStatus;
 use synod_node::client_file::{ClientFile, replica_id};
 use synod_node::status::StatusRecord;
-use synod_process::usage::{DISK_WRITTEN_BYTES, Usage};
+use synod_process::usage::Usage;
 use synod_transport::Client;
 
 use crate::agent::arguments::StatusArguments;
@@ -29,8 +29,7 @@ pub fn run(arguments: &StatusArguments) -> anyhow::Result<ReplicaState> {
         .context("no runtime")?;
     let status = runtime.block_on(ask(arguments)).and_then(|mut status| {
         let pid = Pid::from_raw(running.pid).context("a process id is not zero")?;
-        let written = Usage::of(pid)?.disk_bytes_written;
-        status.metrics.set(DISK_WRITTEN_BYTES, written);
+        Usage::of(pid)?.note_written(&mut status.metrics);
         Ok(status)
     });
     Ok(ReplicaState {

@@ -7,7 +7,7 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::metrics::{Kind, Metric, Readings};
 use synod_engine::wire::client::ReplicaStatus;
 use synod_node::metrics;
-use synod_process::usage::{DISK_WRITTEN_BYTES, Usage};
+use synod_process::usage::Usage;
 use synod_records::host_stalls::HostStalls;
 use synod_records::machine_use::MachineUse;
 use synod_records::quota_pauses::QuotaPauses;
@@ -44,9 +44,7 @@ pub struct WindowMetrics {
 pub fn of_process(usage: &Usage) -> Status {
     let mut status = Status::default();
     status.metrics.set(metrics::PROCESS_CPU_US, usage.cpu_us);
-    status
-        .metrics
-        .set(DISK_WRITTEN_BYTES, usage.disk_bytes_written);
+    usage.note_written(&mut status.metrics);
     status
 }
 
