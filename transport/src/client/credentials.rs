@@ -9,7 +9,7 @@ use super::dialling::Dialling;
 use crate::counters::Counters;
 use crate::identity::Identity;
 use crate::renewal::{Renewable, Renewal};
-use crate::{Holder, TransportError};
+use crate::{Holder, IdentityError, TransportError};
 
 /// They are shared by all clients that were made from the same one.
 pub struct Credentials {
@@ -20,7 +20,7 @@ pub struct Credentials {
 
 impl Client {
     /// A handle that gives this client a renewed certificate, and with it all that share its connections or sockets. Sessions and
-    /// connections go on, even if a replica's key is now revoked. The next connections use the new certificate, which has to name the same client.
+    /// connections go on, even if a replica's key is now revoked. The next connections use the new certificate, which has to name the same client, and a full handshake.
     pub fn renewal(&self) -> Renewal {
         Renewal::new(&self.connections.credentials)
     }
@@ -48,8 +48,12 @@ impl Credentials {
 impl Renewable for Credentials {
     fn renew(&self, identity: Identity) -> Result<(), TransportError> {
         // The sessions belong to that name.
-        let name = Holder::Client(self.identity().client(self.cluster)?).name(self.cluster);
-        identity.expect_name(&name)?;
+        let client = self.identity().client(self.cluster)?;
+        if identity.client(self.cluster)? != client {
+            let certificate = identity.certificate_path().to_owned();
+            let name = Holder::Client(client).name(self.cluster);
+            return Err(IdentityError::Name { certificate, name }.into());
+        }
         let dialling = Dialling::new(&identity)?;
         *self.lock() = (identity, dialling);
         Ok(())
