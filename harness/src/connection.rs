@@ -62,6 +62,13 @@ pub async fn resolve_members(arguments: &ConnectionArguments) -> anyhow::Result<
 
 /// Puts file and flags together; a flag wins.
 pub fn resolve(arguments: &ConnectionArguments) -> anyhow::Result<ClientConfig> {
+    resolve_with_files(arguments).map(|(config, _)| config)
+}
+
+/// Like [`resolve`], and tells from which files the certificates were read.
+pub fn resolve_with_files(
+    arguments: &ConnectionArguments,
+) -> anyhow::Result<(ClientConfig, Certificates)> {
     let file = arguments.config.as_deref().map(ClientFile::load);
     let file = file.transpose()?;
     let certificates = certificates_of(arguments, file.as_ref())?;
@@ -102,13 +109,7 @@ pub fn resolve(arguments: &ConnectionArguments) -> anyhow::Result<ClientConfig> 
     let cluster = parse_cluster(cluster).map_err(usage)?;
     let mut config = client_config(cluster, replicas, certificates.load()?)?;
     config.deadline = Duration::from_millis(deadline_ms);
-    Ok(config)
-}
-
-/// The files from which [`resolve`] reads the certificates.
-pub fn certificates(arguments: &ConnectionArguments) -> anyhow::Result<Certificates> {
-    let file = arguments.config.as_deref().map(ClientFile::load);
-    certificates_of(arguments, file.transpose()?.as_ref())
+    Ok((config, certificates))
 }
 
 fn certificates_of(

@@ -52,11 +52,11 @@ pub struct GatewayArguments {
 }
 
 pub fn run(arguments: GatewayArguments) -> anyhow::Result<()> {
-    let cluster = connection::resolve(&arguments.connection)?;
+    let (cluster, certificates) = connection::resolve_with_files(&arguments.connection)?;
     let files = arguments.tls_cert.zip(arguments.tls_key);
     let options = Options {
         cluster,
-        certificates: connection::certificates(&arguments.connection)?,
+        certificates,
         reads: arguments.consistency,
         listen: arguments.listen,
         tls: files.map(|(cert, key)| TlsFiles {
