@@ -4,6 +4,7 @@
 mod clients;
 mod datagrams;
 mod queries;
+mod reconfiguration;
 mod replication;
 mod savings;
 
@@ -68,6 +69,8 @@ pub struct Plan {
     pub quorums: Quorums,
     pub timers: Timers,
     pub limits: Limits,
+    /// Whether each replica gets other limits than those whenever it starts.
+    pub reconfigures: bool,
     pub segment_bytes: u64,
     pub segments_ready: usize,
     pub writes_in_flight_max: usize,
@@ -166,6 +169,7 @@ impl Plan {
             quorums: Quorums::majority(replicas),
             timers: Timers::default(),
             limits: small_limits(64 * KIB as u64),
+            reconfigures: false,
             segment_bytes: 64 * KIB as u64,
             segments_ready: 1,
             writes_in_flight_max: 4,
@@ -221,6 +225,7 @@ impl Plan {
         plan.draw_quotas(seed);
         plan.draw_replication(seed);
         plan.draw_savings(seed);
+        plan.draw_reconfiguration(seed);
         plan.draw_queries(seed, bounds.faults);
         let preference = &mut Random::new(seed, PREFERENCE_STREAM);
         if plan.faults.contains(Fault::Transfer) && preference.permille(PREFERENCE_SEEDS) {
@@ -412,7 +417,7 @@ impl Plan {
         config.preferred_leader = self.preferred_leader;
         config.timers = self.timers;
         config.timers.lease = leases::terms(self.leases.then_some(self.seed), replica, life);
-        config.limits = self.limits;
+        config.limits = self.limits_of(replica, life);
         config
     }
 

@@ -179,3 +179,16 @@ fn no_fault_strikes_where_none_is_allowed() {
     }
     assert_eq!(strikes, Strikes::default());
 }
+
+/// The fixed seeds are older than that.
+#[test]
+fn replicas_may_get_other_limits_at_each_start() {
+    for seed in 1..=12 {
+        let mut plan = Plan::draw(seed, &bounds(&[3, 5], FaultSet::ALL));
+        plan.reconfigures = true;
+        let outcome = isolated(move || simulate(plan, Honest, Trace::default()));
+        if let Err(violation) = outcome {
+            panic!("seed {seed}, with changing limits: {violation}");
+        }
+    }
+}
