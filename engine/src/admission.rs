@@ -24,7 +24,7 @@ use crate::wire::client::{Reason, Refused, Request, ServerMessage};
 use evictions::Evictions;
 use pace::Share;
 use redirection::Redirection;
-use requests::{over_limit, repeat, skip};
+use requests::{over_limit_from, repeat, skip};
 use room::Room;
 
 pub use evictions::ABSENCE_NS;
@@ -257,7 +257,7 @@ impl Admission {
         // and would never resend them.
         taken.next = taken.next.max(last.plus(1));
         let next = taken.next;
-        if let Some(limit) = over_limit(&request, limits) {
+        if let Some(limit) = over_limit_from(&request, next, limits) {
             self.counters.refused_over_limit += 1;
             return refuse(next, Reason::OverLimit { limit });
         }

@@ -7,8 +7,17 @@ use crate::ids::CommandNumber;
 use crate::sessions::{SESSION_OUTSTANDING_MAX, Sessions};
 use crate::wire::client::{LENGTH_BYTES, Request, ServerMessage};
 
-/// The limit that a request exceeds, if any.
-pub fn over_limit(request: &Request, limits: &Limits) -> Option<u32> {
+/// The limit that a request exceeds from command `next` on, if any. Earlier ones may have been admitted under higher limits.
+pub fn over_limit_from(request: &Request, next: CommandNumber, limits: &Limits) -> Option<u32> {
+    let limit = over_limit(request, limits)?;
+    if request.first >= next {
+        return Some(limit);
+    }
+    let fresh = (request.end() > next).then(|| skip(request.clone(), next))?;
+    over_limit(&fresh, limits)
+}
+
+fn over_limit(request: &Request, limits: &Limits) -> Option<u32> {
     if request.encoded_bytes() > limits.request_bytes_max {
         return Some(limits.request_bytes_max as u32);
     }
