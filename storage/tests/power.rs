@@ -1,11 +1,11 @@
 //! The power fails at each call that changes the disk; whatever was not synced may be lost, names too (trap 17).
 
-use crate::common::snapshots::{append, body, checksum, store};
+use crate::common::snapshots::{append, body, checksum, store, two};
 use crate::common::{History, accepted, counter, disk, open, options, promised, scan, trimmed};
 use synod_engine::ids::{Lsn, Slot};
 use synod_engine::seams::{Origin, SnapshotStore, Wal};
 use synod_storage::config::Options;
-use synod_storage::disk::Disk;
+use synod_storage::disk::{Disk, OpenMode};
 use synod_storage::memory::MemoryDisk;
 use synod_storage::metrics;
 use synod_storage::{initialise, scan_disk};
@@ -260,4 +260,22 @@ fn who_goes_on_after_a_kill_finds_no_snapshot_that_the_power_can_take() {
         );
     }
     assert!((1..8).contains(&found), "{found}");
+}
+
+/// A life without durability leaves such files, and so does whoever copies a directory.
+#[test]
+fn a_snapshot_that_nobody_has_synced_is_durable_once_it_is_listed() {
+    let (original, _) = two();
+    let copy = MemoryDisk::new();
+    for (name, _) in original.list().unwrap() {
+        let file = copy.open(&name, OpenMode::Create).unwrap();
+        copy.write_at(&file, 0, &original.contents(&name)).unwrap();
+    }
+    copy.sync_directory().unwrap();
+    let complete = store(&copy).complete().to_vec();
+    assert_eq!(complete.len(), 2);
+    assert_eq!(
+        store(&copy.crash(|_| false, |_| false)).complete(),
+        complete
+    );
 }

@@ -5,8 +5,8 @@ use synod_engine::message::SnapshotInfo;
 use synod_engine::seams::Origin;
 
 use super::file::{Owner, SnapshotError, SnapshotFile};
-use super::format::slot_of_name;
-use crate::disk::Disk;
+use super::format::{name, slot_of_name};
+use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
 
 /// Snapshots with their origins.
@@ -27,6 +27,12 @@ pub fn list<D: Disk>(disk: &D, owner: Owner) -> Result<(CompleteSnapshots, Refus
             Ok(file) => complete.push((file.info(), file.origin())),
             Err(error) => refused.push((slot, error)),
         }
+    }
+    // The log is trimmed in reliance on them, and an earlier life may have had no durability.
+    for name in complete.iter().map(|(info, _)| name(info.slot)) {
+        disk.open(&name, OpenMode::Read)
+            .and_then(|file| disk.sync(&file))
+            .map_err(OpenError::io("syncing", disk.path(&name)))?;
     }
     complete.sort_by_key(|(info, _)| info.slot);
     Ok((complete, refused))
