@@ -116,7 +116,7 @@ pub fn check_values(config: &ReplicaConfig, segment_bytes: u64) -> anyhow::Resul
     if longest < BATCH_BYTES_CEILING {
         tracing::warn!(
             "{directory}: its segments take values of up to {longest} bytes, and longer ones are refused: set the same \
-             batch_bytes_max on every replica",
+             batch_bytes_max on every replica. If the log still has longer ones, this replica can't catch up before they are trimmed",
         );
     }
     Ok(longest)
