@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::ids::{ReplicaId, Time};
+use crate::ids::{ReplicaId, ReplicaSet, Time};
 use crate::message::{Confirmation, Message, TakeOver};
 use crate::output::Output;
 use crate::paxos::handover::{Handover, YIELD_AFTER_NS, has_caught_up, owes_nothing, suits};
@@ -63,8 +63,13 @@ impl Replica {
 
     /// Whether enough replicas could store a promise. Fewer may be enough to choose values, and a candidate would put an end to that.
     fn could_elect(&self, now: Time) -> bool {
+        self.count_writing(now, self.config.voters) >= self.config.quorums.prepare.into()
+    }
+
+    /// How many of these voters are connected and have a disk that works.
+    pub(super) fn count_writing(&self, now: Time, of: ReplicaSet) -> usize {
         let config = &self.config;
-        let mut writing = self.election.voters_with_disks(config);
+        let mut writing = self.election.voters_with_disks(config).intersection(of);
         for gone in config
             .voters
             .iter()
@@ -75,7 +80,7 @@ impl Replica {
         if self.persist.stalled(now, config.timers.election_timeout_ns) {
             writing.remove(config.replica);
         }
-        self.election.count_connected(now, config, writing) >= config.quorums.prepare.into()
+        self.election.count_connected(now, config, writing)
     }
 
     pub(super) fn begin_handover(&mut self, now: Time, to: ReplicaId) {

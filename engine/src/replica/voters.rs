@@ -63,11 +63,13 @@ pub enum VoterRefusal {
         after: u8,
     },
     /// The rest of the cluster could not choose anything.
-    #[error("of the {after} replicas that would remain, only {connected} are connected")]
+    #[error(
+        "of the {after} replicas that would remain, only {connected} are connected and can write"
+    )]
     Disconnected {
         /// The number of voters after the change.
         after: u8,
-        /// Those that this leader hears and that hear it.
+        /// Those that this leader hears, that hear it, and whose disks work.
         connected: usize,
     },
 }
@@ -148,7 +150,7 @@ impl Replica {
         if let Some(member) = unheard.find(|id| self.election.is_heard_by(now, config, *id)) {
             return Err(VoterRefusal::Unlinked { replica, member });
         }
-        let connected = self.election.count_connected(now, config, config.voters) + 1;
+        let connected = self.count_writing(now, config.voters) + 1;
         self.check_quorums(config.voters.len() + 1, connected)?;
         Ok(VoterChange::Add(Readmission {
             replica,
@@ -165,11 +167,11 @@ impl Replica {
         if rest == ReplicaSet::EMPTY {
             return Err(VoterRefusal::Last(replica));
         }
+        self.check_quorums(rest.len(), self.count_writing(now, rest))?;
+        // This comes last, so that no leader hands over for nothing.
         if replica == config.replica {
             return Err(VoterRefusal::Leads(replica));
         }
-        let connected = self.election.count_connected(now, config, rest);
-        self.check_quorums(rest.len(), connected)?;
         Ok(VoterChange::Remove(replica))
     }
 

@@ -167,6 +167,29 @@ fn a_change_that_cannot_be_made_is_refused_with_its_reason() {
     assert_eq!(ask(&follower, add), Err(VoterRefusal::NotLeader));
 }
 
+/// It is heard, but the two that would remain could choose nothing.
+#[test]
+fn no_replica_is_removed_if_the_rest_would_need_one_whose_disk_hangs() {
+    let (mut one, ballot) = One::established(config(3));
+    let follows = heartbeat(ballot, HeartbeatRole::Follower, 1);
+    let Message::Heartbeat(mut hangs) = follows.clone() else {
+        unreachable!("it is a heartbeat");
+    };
+    hangs.unsynced_bytes = 100;
+    for _ in 0..3 {
+        one.now += one.config.timers.election_timeout_ns / 2;
+        one.receive(2, follows.clone());
+        one.receive(3, Message::Heartbeat(hangs.clone()));
+    }
+    let (after, connected) = (2, 1);
+    for needed in [TWO, ME] {
+        let refusal = VoterRefusal::Disconnected { after, connected };
+        assert_eq!(ask(&one, VoterRequest::Remove(needed)), Err(refusal));
+    }
+    let removal = ask(&one, VoterRequest::Remove(ReplicaId(3)));
+    assert_eq!(removal, Ok(VoterChange::Remove(ReplicaId(3))));
+}
+
 #[test]
 fn who_lags_behind_is_added_later() {
     let (mut one, ballot) = with_a_fourth();

@@ -4,9 +4,8 @@
 use std::time::{Duration, Instant};
 
 use synod_engine::ids::ReplicaId;
-use synod_engine::wire::client::{
-    MembersChange, MembersReply, Transfer, TransferRefusal, VoterRequest,
-};
+use synod_engine::replica::VoterRefusal;
+use synod_engine::wire::client::{MembersChange, MembersReply, Transfer, TransferRefusal};
 use synod_process::failure::Unanswered;
 use synod_transport::{Client, ClientConfig, ClientError};
 
@@ -117,7 +116,7 @@ pub async fn change_members(
             }
             Ok(MembersReply::Refuses(why)) => anyhow::bail!(why),
             // Only another leader can remove it.
-            Ok(MembersReply::Later(_)) if change.request == VoterRequest::Remove(leader) => {
+            Ok(MembersReply::Later(why)) if why == VoterRefusal::Leads(leader).to_string() => {
                 match hand_over(client, until, None, change.is_dry).await {
                     Ok(_) if change.is_dry => return Ok(POSSIBLE),
                     Err(error) if change.is_dry && began.elapsed() >= REPORTED_WITHIN => {

@@ -129,7 +129,7 @@ clients. List it in client.toml as well, so that a client finds the cluster when
 
 const REMOVE_NOTES: &str = "\
 To replace a machine, add the new replica first and remove the old one then. The leader hands over before it is removed. A\n\
-replica is only removed if enough of the others are connected to go on without it. What is done already is skipped, so\n\
+replica is only removed if enough of the others are connected and can write. What is done already is skipped, so\n\
 `replace` can be repeated, and only removes OLD if NEW is a member.";
 
 const TRANSFER_NOTES: &str = "\
