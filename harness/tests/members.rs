@@ -266,3 +266,35 @@ fn the_voters_cannot_be_changed_by_editing_the_peers() {
     let _replica = files.start(1, false);
     assert_eq!(files.counter(1, metrics::VOTERS), Some(2));
 }
+
+#[test]
+fn a_snapshot_for_a_backup_is_not_taken_at_a_replica_that_is_cut_off() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 3);
+    let [one, two, three] = [1, 2, 3].map(|id| files.start(id, true));
+    assert_eq!(files.client(&["put", "colour", "blue"]).code, Some(0));
+    assert_eq!(three.stop(), Some(0));
+    assert_eq!(files.client(&["put", "colour", "red"]).code, Some(0));
+    // It comes back where nobody looks for it, and looks for the others in vain.
+    let config = std::fs::read_to_string(files.config(3)).expect("written");
+    std::fs::write(files.config(3), config.replace("127.0.0.1", "127.0.0.3")).expect("written");
+    let _three = files.start(3, false);
+    let listed = (1..=3).zip([1, 1, 3]).zip(&files.ports);
+    let listed = listed.map(|((id, host), port)| format!("--replica={id}=127.0.0.{host}:{port}"));
+    let listed: Vec<String> = listed.collect();
+    let words = ["snapshot", "3", "--wait=1"]
+        .into_iter()
+        .chain(listed.iter().map(String::as_str));
+    let words: Vec<&str> = words.collect();
+
+    wait_until("it is not refused", || {
+        let refused = files.admin(&words);
+        let is_told = refused.stderr.contains("no leader answers");
+        assert!(is_told || refused.code == Some(4), "{}", refused.stderr);
+        refused.stderr.contains("that the leader has applied")
+    });
+    drop((one, two));
+    let last_resort = files.admin(&words);
+    assert_eq!(last_resort.code, Some(0), "{}", last_resort.stderr);
+    assert!(last_resort.stderr.contains("may lack commands"));
+}

@@ -3,17 +3,21 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{ReplicaId, Slot};
+use synod_engine::wire::client::ReplicaStatus;
 use synod_node::client_failure::failed;
 use synod_node::metrics;
 use synod_process::failure::Unanswered;
 use synod_process::log::note;
 use synod_process::output::say;
-use synod_transport::{Client, ClientConfig};
+use synod_transport::{Client, ClientConfig, ClientError};
+use tokio::time::timeout;
 
 use super::arguments::SnapshotArguments;
 
 const POLL: Duration = Duration::from_millis(50);
+/// The operator is told of a leader or a replica that takes longer.
+const PATIENCE: Duration = Duration::from_secs(3);
 
 struct Taken {
     slot: u64,
@@ -57,28 +61,77 @@ pub async fn run(config: &ClientConfig, wanted: &SnapshotArguments) -> anyhow::R
     failure.map_or(Ok(()), Err)
 }
 
-/// Asks for a snapshot of all that the replica has applied by now, and waits for it.
+/// Asks for a snapshot of all that was acknowledged by now, and waits for it.
 async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Result<Taken> {
-    let began = Instant::now();
-    let applied = client.status(replica).await.map_err(failed)?.applied.0;
-    client.snapshot(replica).await.map_err(failed)?;
+    let (began, id) = (Instant::now(), replica.0);
+    let first = caught_up(client, replica, wait).await?;
+    let failures = |status: &ReplicaStatus| status.metrics.get(metrics::SNAPSHOTS_FAILED);
+    let mut asked_after = None;
     loop {
+        // A replica that was restarted has forgotten the request.
+        let reconnects = Some(client.counters().reconnects);
+        if std::mem::replace(&mut asked_after, reconnects) != reconnects {
+            client.snapshot(replica).await.map_err(failed)?;
+        }
         let status = client.status(replica).await.map_err(failed)?;
         let value = |metric| status.metrics.get(metric).unwrap_or(0);
         let slot = value(metrics::SNAPSHOT_SLOT);
-        if slot >= applied {
+        if slot >= first.applied.0 {
             return Ok(Taken {
                 slot,
                 bytes: value(metrics::SNAPSHOT_BYTES),
                 took: began.elapsed(),
             });
         }
+        anyhow::ensure!(
+            failures(&status) <= failures(&first),
+            "replica {id} could not write its snapshot: its log says why"
+        );
         if began.elapsed() >= wait {
-            let (id, seconds) = (replica.0, wait.as_secs());
+            let seconds = wait.as_secs();
             let why =
                 format!("replica {id} has no new snapshot after {seconds} s: its log says why");
             return Err(Unanswered(why).into());
         }
         tokio::time::sleep(POLL).await;
+    }
+}
+
+/// The status of a replica once it has applied what the leader has now. Otherwise a backup could lack any amount of data, unnoticed.
+async fn caught_up(
+    client: &Client,
+    replica: ReplicaId,
+    wait: Duration,
+) -> anyhow::Result<ReplicaStatus> {
+    let (began, id) = (Instant::now(), replica.0);
+    let mut status = client.status(replica).await.map_err(failed)?;
+    let Ok(Ok(wanted)) = timeout(PATIENCE, applied_by_leader(client)).await else {
+        note!("no leader answers, so replica {id} may lack commands that were acknowledged");
+        return Ok(status);
+    };
+    let mut is_told = false;
+    while status.applied < wanted {
+        let why = format!(
+            "replica {id} lacks {} slots that the leader has applied",
+            wanted.0 - status.applied.0
+        );
+        if began.elapsed() >= wait {
+            return Err(Unanswered(format!("{why}: take the snapshot at another replica")).into());
+        }
+        if began.elapsed() >= PATIENCE && !std::mem::replace(&mut is_told, true) {
+            note!("waiting: {why}");
+        }
+        tokio::time::sleep(POLL).await;
+        status = client.status(replica).await.map_err(failed)?;
+    }
+    Ok(status)
+}
+
+async fn applied_by_leader(client: &Client) -> Result<Slot, ClientError> {
+    loop {
+        match client.leader() {
+            Some(leader) => return Ok(client.status(leader).await?.applied),
+            None => tokio::time::sleep(POLL).await,
+        }
     }
 }
