@@ -148,7 +148,7 @@ fn remedy(error: &OpenError, flag: &str) -> String {
     match error {
         OpenError::NotInitialised { .. } => {
             "; start the replica with --init if it is new to the cluster, or with --readmit if it was a member and lost \
-             its disk: --init would make it forget what it promised"
+             its disk: --init would make it forget what it promised. If a restore was interrupted, repeat that instead"
                 .to_owned()
         }
         OpenError::AlreadyInitialised { .. } => {
