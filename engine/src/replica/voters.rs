@@ -45,7 +45,7 @@ pub enum VoterRefusal {
         /// How many slots it lacks.
         slots: u64,
     },
-    /// It has to hand over first.
+    /// It has to hand over first. Clients of all releases know this refusal by its text.
     #[error("replica {} leads: transfer the leadership first", .0.0)]
     Leads(ReplicaId),
     /// Nobody would be left.
@@ -64,7 +64,7 @@ pub enum VoterRefusal {
     },
     /// The rest of the cluster could not choose anything.
     #[error(
-        "of the {after} replicas that would remain, only {connected} are connected and can write"
+        "only {connected} of the {after} replicas that would remain can be reached and can write"
     )]
     Disconnected {
         /// The number of voters after the change.
@@ -167,7 +167,12 @@ impl Replica {
         if rest == ReplicaSet::EMPTY {
             return Err(VoterRefusal::Last(replica));
         }
-        self.check_quorums(rest.len(), self.count_writing(now, rest))?;
+        // A successor may reach more than this leader does, and checks again.
+        let is_for_successor =
+            replica == config.replica && self.election.others_hear_more(now, config);
+        if !is_for_successor {
+            self.check_quorums(rest.len(), self.count_writing(now, rest))?;
+        }
         // This comes last, so that no leader hands over for nothing.
         if replica == config.replica {
             return Err(VoterRefusal::Leads(replica));

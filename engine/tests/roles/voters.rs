@@ -191,6 +191,16 @@ fn no_replica_is_removed_if_the_rest_would_need_one_whose_disk_hangs() {
 }
 
 #[test]
+fn a_leader_that_lacks_a_link_leaves_its_own_removal_to_a_successor() {
+    let (mut one, ballot) = One::established(config(3));
+    one.now += one.config.timers.election_timeout_ns;
+    one.receive(2, heartbeat(ballot, HeartbeatRole::Follower, 1));
+    let refusal = ask(&one, VoterRequest::Remove(ME)).expect_err("it leads");
+    let known_by_clients = "replica 1 leads: transfer the leadership first";
+    assert_eq!(refusal.to_string(), known_by_clients);
+}
+
+#[test]
 fn who_lags_behind_is_added_later() {
     let (mut one, ballot) = with_a_fourth();
     let window = one.config.limits.window_slots_max;

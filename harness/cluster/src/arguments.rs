@@ -157,9 +157,9 @@ The cluster goes on working. Add a [[host]] table with the role \"replica\" at t
 interrupted while the replica catches up, repeat it.";
 
 const REMOVE_NOTES: &str = "\
-The cluster goes on working, and a leader hands over first. A replica is only removed if enough of the others are connected. Of a\n\
-host that cannot be reached only the votes go; `synod cluster down` cleans it up when it is back, as long as the inventory lists it.\n\
-If the host was reached, remove it from the inventory afterwards.";
+The cluster goes on working, and a leader hands over first. A replica is only removed if enough of the others are connected and\n\
+can write. Of a host that cannot be reached only the votes go; `synod cluster down` cleans it up when it is back, as long as the\n\
+inventory lists it. If the host was reached, remove it from the inventory afterwards.";
 
 const CLUSTER_EXAMPLES: &str = "\
 An inventory, cluster.toml:\n\
