@@ -118,6 +118,7 @@ impl<D: Disk> Snapshots<D> {
         let (writer, reader) =
             workers(&disk, owner, seed, urgency.clone(), signal).map_err(threads)?;
         let (complete, refused) = list(&disk, owner)?;
+        listing::sync(&disk, &complete)?;
         let is_ahead = |(_, origin): &&(SnapshotInfo, Origin)| *origin == Origin::Ahead;
         let ahead = complete.iter().filter(is_ahead);
         let ahead = ahead.map(|(info, _)| info.slot).collect();

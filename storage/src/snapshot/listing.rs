@@ -28,12 +28,16 @@ pub fn list<D: Disk>(disk: &D, owner: Owner) -> Result<(CompleteSnapshots, Refus
             Err(error) => refused.push((slot, error)),
         }
     }
-    // The log is trimmed in reliance on them, and an earlier life may have had no durability.
+    complete.sort_by_key(|(info, _)| info.slot);
+    Ok((complete, refused))
+}
+
+/// Makes these snapshots durable. The log is trimmed in reliance on them, and an earlier life may have had no durability.
+pub fn sync<D: Disk>(disk: &D, complete: &CompleteSnapshots) -> Result<(), OpenError> {
     for name in complete.iter().map(|(info, _)| name(info.slot)) {
         disk.open(&name, OpenMode::Read)
             .and_then(|file| disk.sync(&file))
             .map_err(OpenError::io("syncing", disk.path(&name)))?;
     }
-    complete.sort_by_key(|(info, _)| info.slot);
-    Ok((complete, refused))
+    Ok(())
 }
