@@ -282,16 +282,16 @@ fn a_snapshot_for_a_backup_is_not_taken_at_a_replica_that_is_cut_off() {
     let listed = (1..=3).zip([1, 1, 3]).zip(&files.ports);
     let listed = listed.map(|((id, host), port)| format!("--replica={id}=127.0.0.{host}:{port}"));
     let listed: Vec<String> = listed.collect();
-    let words = ["snapshot", "3", "--wait=1"]
+    let words = ["snapshot", "3"]
         .into_iter()
         .chain(listed.iter().map(String::as_str));
     let words: Vec<&str> = words.collect();
 
     wait_until("it is not refused", || {
-        let refused = files.admin(&words);
+        let refused = files.admin(&[&words[..], &["--wait=1"]].concat());
         let is_told = refused.stderr.contains("no leader answers");
         assert!(is_told || refused.code == Some(4), "{}", refused.stderr);
-        refused.stderr.contains("that the leader has applied")
+        refused.stderr.contains("and the leader to slot")
     });
     drop((one, two));
     let last_resort = files.admin(&words);

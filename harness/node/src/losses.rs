@@ -28,7 +28,7 @@ pub fn warn_of_losses(replica: &Replica) {
     } else if replica.incarnation() != Incarnation::FOUNDING && replica.promised() == Ballot::ZERO {
         tracing::warn!(
             "the disk of this replica is new: it has no vote until the leader and a quorum of the others have \
-             readmitted it; if it has been removed, it needs `synod admin add {}` instead",
+             readmitted it; if this replica was removed from the cluster, it needs `synod admin add {}` instead",
             config.replica.0
         );
     } else if replica.promised() == Ballot::ZERO && config.voters.len() > 1 {

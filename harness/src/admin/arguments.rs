@@ -75,7 +75,7 @@ pub struct SnapshotArguments {
     /// Only these replicas
     #[arg(value_name = "ID", value_parser = count::<u8>(1..=u64::from(REPLICAS_MAX)))]
     pub ids: Vec<u8>,
-    /// Wait at most this many seconds until the snapshots are on the disks
+    /// Wait at most this many seconds for a replica to catch up with the leader, and as long for its snapshot
     #[arg(long, value_name = "S", default_value_t = 600, value_parser = count::<u64>(1..=86_400))]
     pub wait: u64,
     /// Print one JSON object

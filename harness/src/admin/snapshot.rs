@@ -10,7 +10,7 @@ use synod_node::metrics;
 use synod_process::failure::Unanswered;
 use synod_process::log::note;
 use synod_process::output::say;
-use synod_transport::{Client, ClientConfig, ClientError};
+use synod_transport::{Client, ClientConfig};
 use tokio::time::timeout;
 
 use super::arguments::SnapshotArguments;
@@ -63,16 +63,12 @@ pub async fn run(config: &ClientConfig, wanted: &SnapshotArguments) -> anyhow::R
 
 /// Asks for a snapshot of all that was acknowledged by now, and waits for it.
 async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Result<Taken> {
-    let (began, id) = (Instant::now(), replica.0);
     let first = caught_up(client, replica, wait).await?;
-    let failures = |status: &ReplicaStatus| status.metrics.get(metrics::SNAPSHOTS_FAILED);
+    let (began, id) = (Instant::now(), replica.0);
+    let failures =
+        |status: &ReplicaStatus| status.metrics.get(metrics::SNAPSHOTS_FAILED).unwrap_or(0);
     let mut asked_after = None;
     loop {
-        // A replica that was restarted has forgotten the request.
-        let reconnects = Some(client.counters().reconnects);
-        if std::mem::replace(&mut asked_after, reconnects) != reconnects {
-            client.snapshot(replica).await.map_err(failed)?;
-        }
         let status = client.status(replica).await.map_err(failed)?;
         let value = |metric| status.metrics.get(metric).unwrap_or(0);
         let slot = value(metrics::SNAPSHOT_SLOT);
@@ -83,10 +79,17 @@ async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Re
                 took: began.elapsed(),
             });
         }
+        // The first failure may be that of a snapshot which was under way before.
         anyhow::ensure!(
-            failures(&status) <= failures(&first),
+            failures(&status) <= failures(&first) + 1,
             "replica {id} could not write its snapshot: its log says why"
         );
+        // A failure ends the request, and a restart forgets it.
+        let setbacks = Some((failures(&status), client.counters().reconnects));
+        if status.applied >= first.applied && asked_after != setbacks {
+            asked_after = setbacks;
+            client.snapshot(replica).await.map_err(failed)?;
+        }
         if began.elapsed() >= wait {
             let seconds = wait.as_secs();
             let why =
@@ -105,18 +108,21 @@ async fn caught_up(
 ) -> anyhow::Result<ReplicaStatus> {
     let (began, id) = (Instant::now(), replica.0);
     let mut status = client.status(replica).await.map_err(failed)?;
-    let Ok(Ok(wanted)) = timeout(PATIENCE, applied_by_leader(client)).await else {
+    let Ok(wanted) = timeout(PATIENCE, applied_by_leader(client)).await else {
         note!("no leader answers, so replica {id} may lack commands that were acknowledged");
         return Ok(status);
     };
     let mut is_told = false;
     while status.applied < wanted {
         let why = format!(
-            "replica {id} lacks {} slots that the leader has applied",
-            wanted.0 - status.applied.0
+            "replica {id} has come to slot {}, and the leader to slot {}",
+            status.applied.0, wanted.0
         );
         if began.elapsed() >= wait {
-            return Err(Unanswered(format!("{why}: take the snapshot at another replica")).into());
+            return Err(Unanswered(format!(
+                "{why}: wait longer, or take the snapshot at another replica"
+            ))
+            .into());
         }
         if began.elapsed() >= PATIENCE && !std::mem::replace(&mut is_told, true) {
             note!("waiting: {why}");
@@ -127,11 +133,15 @@ async fn caught_up(
     Ok(status)
 }
 
-async fn applied_by_leader(client: &Client) -> Result<Slot, ClientError> {
+/// Followers may still name a leader that has died or was restarted.
+async fn applied_by_leader(client: &Client) -> Slot {
     loop {
-        match client.leader() {
-            Some(leader) => return Ok(client.status(leader).await?.applied),
-            None => tokio::time::sleep(POLL).await,
+        if let Some(leader) = client.leader()
+            && let Ok(Ok(status)) = timeout(PATIENCE / 3, client.status(leader)).await
+            && status.leading
+        {
+            return status.applied;
         }
+        tokio::time::sleep(POLL).await;
     }
 }
