@@ -33,3 +33,16 @@ impl Room {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_without_queries_is_forgotten() {
+        let mut room = Room::default();
+        room.take(ClientId(1), 5);
+        room.give_back(ClientId(1), 5);
+        assert!(room.by_client.is_empty());
+    }
+}

@@ -2,6 +2,7 @@
 
 mod busy;
 mod former_leaders;
+mod held;
 mod overtaking;
 mod silence;
 

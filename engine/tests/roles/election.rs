@@ -1,5 +1,7 @@
 //! Elections: who is heard, who may stand when, and what is told.
 
+mod outvoted;
+
 use synod_engine::config::Config;
 use synod_engine::ids::{Ballot, ReplicaId, ReplicaSet, Slot, Time};
 use synod_engine::message::{Heartbeat, HeartbeatRole};

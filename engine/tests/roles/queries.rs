@@ -10,7 +10,7 @@ use synod_engine::message::{Confirmation, Confirmed, Message};
 use synod_engine::metrics;
 use synod_engine::output::Output;
 use synod_engine::queries::{
-    QUERIES_PER_TURN_MAX, QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES, QueryQueue, Wait,
+    Following, QUERIES_PER_TURN_MAX, QUERIES_WAITING_BYTES_MAX, QUERY_COST_BYTES, QueryQueue, Wait,
 };
 use synod_engine::replica::Input;
 use synod_engine::reply::Reply;
@@ -310,6 +310,24 @@ fn a_burst_that_waits_for_a_quorum_leaves_room_to_other_clients() {
     assert_eq!(taken, [22, 11, 6]);
     queue.give_up(|_, _| ());
     assert_eq!(fill(&mut queue, 1), 22, "all room is given back");
+}
+
+#[test]
+fn queries_that_a_follower_has_given_up_leave_their_room() {
+    let ClientMessage::Queries(run) = queries(1, &vec![KvCommand::Get { key: b"" }; 10_000]) else {
+        unreachable!("it makes queries");
+    };
+    let wait = Wait::ReadIndex(Following {
+        question: 1,
+        index: None,
+        since: Time(0),
+    });
+    let mut queue = QueryQueue::default();
+    for _ in 0..2 {
+        let push = || queue.push(ClientId(1), run.clone(), wait).ok();
+        assert_eq!(std::iter::from_fn(push).count(), 22);
+        queue.expire(Time(1), || 1, |_, _| ());
+    }
 }
 
 #[test]

@@ -244,6 +244,17 @@ fn a_readmission_waits_until_every_slot_before_it_is_chosen_and_no_command_overt
 }
 
 #[test]
+fn a_second_new_disk_is_readmitted_after_such_a_wait_too() {
+    let (mut one, own) = One::established(config(3));
+    one.receive(3, readmitting(9));
+    one.receive(2, accepted(own, 2));
+    one.step(Input::Entry(request(9).into()));
+    one.receive(3, readmitting_at(7, 2));
+    one.receive(2, accepted(own, 3));
+    assert_eq!(one.count(metrics::READMISSIONS_PROPOSED), 2);
+}
+
+#[test]
 fn a_readmission_waits_for_the_disk_like_any_proposal() {
     let mut config = config(5);
     config.timers.disk_stall_ns = u64::MAX;

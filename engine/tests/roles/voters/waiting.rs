@@ -1,0 +1,49 @@
+//! Changes and readmissions that wait for open slots, and for each other.
+
+use super::*;
+
+/// Otherwise a deposed leader could leave it above slots that later ones fill with other changes.
+#[test]
+fn a_change_waits_until_every_slot_before_it_is_chosen_and_no_command_overtakes_it() {
+    let (mut one, ballot) = with_a_fourth();
+    one.step(Input::Entry(request(9).into()));
+    change(&mut one, VoterRequest::Add(FOUR));
+    one.step(Input::Entry(request(9).into()));
+    assert_eq!(one.count(metrics::PROPOSALS), 2);
+    let next = VoterRequest::Remove(ReplicaId(3));
+    assert_eq!(ask(&one, next), Err(VoterRefusal::Busy));
+    let proposal = accept(ballot, 3, 2, add(4).encode());
+    assert_eq!(one.receive(2, accepted(ballot, 2)), [to(&[2, 3], proposal)]);
+}
+
+/// Without the third, the second could never be readmitted.
+#[test]
+fn a_change_that_still_waits_is_given_up_when_another_voter_has_lost_its_disk() {
+    let removal = VoterChange::Remove(ReplicaId(3)).encode();
+    for (emptied, next) in [(2, readmission(2, 77).encode()), (3, removal)] {
+        let (mut one, ballot) = with_a_fourth();
+        one.step(Input::Entry(request(9).into()));
+        change(&mut one, VoterRequest::Remove(ReplicaId(3)));
+        one.receive(emptied, joining(0));
+        let sent = one.receive(5 - emptied, accepted(ballot, 2));
+        assert_eq!(sent[0].message, accept(ballot, 3, 2, next), "{emptied}");
+    }
+}
+
+#[test]
+fn no_change_is_taken_on_while_a_readmission_waits() {
+    let (mut one, _) = with_a_fourth();
+    one.step(Input::Entry(request(9).into()));
+    one.receive(2, joining(0));
+    assert_eq!(ask(&one, VoterRequest::Add(FOUR)), Err(VoterRefusal::Busy));
+}
+
+#[test]
+fn no_readmission_is_proposed_above_an_open_change() {
+    let (mut one, ballot) = with_a_fourth();
+    change(&mut one, VoterRequest::Add(FOUR));
+    one.receive(2, joining(0));
+    assert_eq!(one.count(metrics::READMISSIONS_PROPOSED), 0);
+    one.receive(3, accepted(ballot, 2));
+    assert_eq!(one.count(metrics::READMISSIONS_PROPOSED), 1);
+}
