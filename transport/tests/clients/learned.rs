@@ -3,10 +3,9 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use synod_transport::{Client, Limits};
+use synod_transport::Client;
 
 use super::{Bytes, Cluster, Echo, ReplicaId, ServerMessage, guard, leader, until};
-use crate::common::start;
 
 #[tokio::test]
 async fn a_leader_that_was_added_later_is_found_by_all_connections() {
@@ -63,20 +62,15 @@ async fn a_replica_that_was_added_later_is_followed_to_its_next_address() {
 #[tokio::test]
 async fn a_leader_that_was_added_with_another_family_of_addresses_is_reached() {
     let cluster = Cluster::new(2);
-    let mut added = cluster.config(2, Limits::default());
-    added.listen = (std::net::Ipv6Addr::LOCALHOST, 0).into();
-    added.peers.clear();
-    if std::net::UdpSocket::bind(added.listen).is_err() {
-        return eprintln!("skipped: this machine has no IPv6");
-    }
-    let added = start(added).expect("it starts");
-    let addresses = vec![(ReplicaId(2), added.0.local_addr().to_string())];
+    let addresses = vec![(ReplicaId(2), cluster.address(2).to_string())];
     let named = ServerMessage::Addresses(addresses).encode();
     let follower = Echo::spawn(cluster.start(1), [named, leader(2, 2)].concat().into());
     follower.follows.store(true, Relaxed);
-    Echo::spawn(added, leader(2, 2));
+    Echo::spawn(cluster.start(2), leader(2, 2));
     let mut config = cluster.client(1);
-    config.replicas.truncate(1);
+    // To the client, this is IPv6.
+    let mapped = format!("[::ffff:127.0.0.1]:{}", cluster.address(1).port());
+    config.replicas = vec![(ReplicaId(1), mapped.parse().expect("an address"))];
     let client = guard("the leader is found", Client::connect(config)).await;
     assert_eq!(client.expect("a session").leader(), Some(ReplicaId(2)));
 }
