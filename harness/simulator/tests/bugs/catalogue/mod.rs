@@ -21,6 +21,7 @@ mod remarks;
 mod resignations;
 mod savings;
 mod sessions;
+mod shares;
 mod snapshots;
 mod storage;
 mod throttle;
@@ -195,6 +196,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         throttle::BUGS,
         references::BUGS,
         hints::BUGS,
+        shares::BUGS,
     ];
     (1..).zip(parts.into_iter().flatten())
 }

@@ -75,8 +75,11 @@ pub const BUGS: &[Bug] = &[
     ),
     Bug::tested(
         "only the highest readmission voids a promise",
-        "a deposed leader may have left that one",
-        ADVERSARY,
+        "a deposed leader of an earlier release may have left that one",
+        (
+            "synod-engine",
+            "a_later_readmission_voids_a_promise_whatever_is_open_above_it",
+        ),
         &[edit(
             CANDIDATE,
             "&& «!self.may_be_replaced(promised)»",
