@@ -2,6 +2,7 @@
 
 mod connections;
 mod fixture;
+mod lowered;
 mod quotas;
 mod visitors;
 
@@ -268,25 +269,6 @@ fn requests_and_commands_have_limits_in_bytes() {
     let fits = request(fixture.session, 3, 2, largest);
     assert_eq!(fixture.offer(fits.clone()), RequestVerdict::Admit(fits));
     assert_eq!(fixture.admission.counters.refused_over_limit, 4);
-}
-
-/// Its client would take it for not executed.
-#[test]
-fn a_command_that_was_executed_under_higher_limits_is_not_refused() {
-    let mut fixture = Fixture::new();
-    let frame = fixture.frame(1, 2);
-    fixture.limits.request_bytes_max = request(fixture.session, 3, 1, 1).encoded_bytes();
-    assert_eq!(
-        fixture.admit(1, 2),
-        RequestVerdict::Repeat(vec![frame.clone()])
-    );
-    let limit = fixture.limits.request_bytes_max as u32;
-    assert_eq!(fixture.admit(1, 4), refused(3, Reason::OverLimit { limit }));
-    let rest = request(fixture.session, 3, 1, 1);
-    assert_eq!(
-        fixture.admit(1, 3),
-        RequestVerdict::Partly(vec![frame], rest)
-    );
 }
 
 #[test]
