@@ -190,7 +190,7 @@ impl Replica {
     /// Requests the next parts, and repeats requests for lost ones. If the source has gone silent, another peer is
     /// asked.
     pub(super) fn continue_download(&mut self, now: Time, out: &mut Output) {
-        let commit_index = self.slots.commit_index();
+        let (commit_index, is_member) = (self.slots.commit_index(), self.is_member());
         let Some(download) = &mut self.download else {
             return;
         };
@@ -208,12 +208,17 @@ impl Replica {
             return self.catch_up(now, 0, out);
         }
         let (source, round_trips) = (download.source(), &self.election.round_trips);
+        // Heartbeats don't say which replicas without a vote their sender hears.
+        let may_answer = match is_member {
+            true => self.election.is_heard_by(now, &self.config, source),
+            false => self.election.heard_from(now, &self.config).contains(source),
+        };
         download.round_trip_ns = round_trips.ns(source);
         // Another source begins again, so one that is alive gets as long as several parts may take.
         let mut patience_ns = round_trips.timeout_ns(source, &self.config);
         if self.election.has_departed(now, source, &self.config) {
             patience_ns = round_trips.silence_ns(source, &self.config);
-        } else if self.election.is_heard_by(now, &self.config, source) {
+        } else if may_answer {
             patience_ns += round_trips.cold_ns(source)
                 + SNAPSHOT_PARTS_AHEAD * download.part_ns(&self.config.limits);
         }

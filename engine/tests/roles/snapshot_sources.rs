@@ -1,12 +1,13 @@
 //! Whom a replica asks for a snapshot that it needs.
 
-use synod_engine::ids::{ReplicaId, Slot};
+use synod_engine::ids::{Ballot, ReplicaId, Slot};
 use synod_engine::message::{HeartbeatRole, Message, SnapshotInfo, SnapshotPart};
 use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
 
 use super::ballot;
 use super::one::{MS, One, accept, config, heartbeat, leading, set, value};
+use super::readmission::of_incarnation;
 
 /// The heartbeat of a follower whose log begins at this slot.
 fn trimmed(floor: u64) -> Message {
@@ -37,6 +38,27 @@ fn a_source_that_is_silent_is_given_up_for_the_next_one() {
     assert!(asked.len() > 2, "{asked:?}");
     let (first, second) = (set(&[2]), set(&[3]));
     assert_eq!(asked[..3], [first, second, first], "{asked:?}");
+}
+
+/// No peer reports that it hears such a replica. If it went from one to the other, it would never get a snapshot over a narrow link.
+#[test]
+fn a_replica_without_a_vote_stays_with_a_slow_source() {
+    let mut one = of_incarnation(7, None, Ballot::ZERO);
+    let mut asked = Vec::new();
+    for _ in 0..30 {
+        for (peer, floor) in [(2, 90), (3, 80)] {
+            let Message::Heartbeat(mut of_peer) = trimmed(floor) else {
+                unreachable!("it is a heartbeat");
+            };
+            of_peer.heard_from = set(&[2, 3]);
+            one.receive(peer, Message::Heartbeat(of_peer));
+        }
+        let sent = one.at(one.now / MS + 50).tick().into_iter();
+        let fetches = sent.filter(|each| matches!(each.message, Message::FetchSnapshot(_)));
+        asked.extend(fetches.map(|each| each.to));
+    }
+    asked.dedup();
+    assert_eq!(asked, [set(&[2])]);
 }
 
 #[test]
