@@ -5,6 +5,7 @@
 pub mod acceptor;
 pub mod cache;
 pub mod candidate;
+mod chosen_bytes;
 pub mod confirmations;
 pub mod download;
 pub mod election;

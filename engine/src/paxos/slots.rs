@@ -7,6 +7,7 @@ use crate::ids::{Ballot, Lsn, ReplicaSet, Slot};
 use crate::members::Members;
 use crate::message::{AcceptedValue, Value};
 use crate::output::Output;
+use crate::paxos::chosen_bytes::ChosenBytes;
 
 /// The values of consecutive slots: first a bounded number of chosen ones, kept for lagging peers, then the open ones.
 ///
@@ -26,6 +27,8 @@ pub struct Slots {
     open_bytes: usize,
     /// The membership according to the values up to the commit index.
     members: Members,
+    /// This reaches further back than the values in memory.
+    history: ChosenBytes,
 }
 
 #[derive(Clone, Debug)]
@@ -47,6 +50,7 @@ impl Slots {
             chosen_bytes: 0,
             open_bytes: 0,
             members,
+            history: ChosenBytes::default(),
         }
     }
 
@@ -77,6 +81,11 @@ impl Slots {
 
     pub fn open_bytes(&self) -> usize {
         self.open_bytes
+    }
+
+    /// At least how many bytes were chosen after `held` and up to `through`.
+    pub fn bytes_between(&self, held: Slot, through: Slot) -> u64 {
+        self.history.between(held, through)
     }
 
     /// The highest slot with a value, whether or not it is chosen.
@@ -138,6 +147,7 @@ impl Slots {
             let value = self.entries[(slot.0 - self.base.0) as usize].value.clone();
             self.open_bytes -= value.len();
             self.chosen_bytes += value.len();
+            self.history.note(slot, value.len());
             self.commit_index = slot;
             self.members.note(slot, &value);
             out.chosen.push((slot, value));
