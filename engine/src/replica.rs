@@ -8,6 +8,7 @@ mod follower;
 mod handover;
 mod held;
 mod input;
+mod lag;
 mod leader;
 mod lease;
 mod newcomer;

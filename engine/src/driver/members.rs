@@ -9,7 +9,7 @@ use crate::wire::client::{MembersChange, MembersReply, ServerMessage};
 
 impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     /// Begins to add or remove a member, if this replica leads. The next turn is due at once. The change is proposed when no slot is open,
-    /// and given up if the leader changes or a voter turns out to have lost its disk before that. So ask until the answer is that it is so.
+    /// and given up if the leader changes or a replica that it needs fails before that. So ask until the answer is that it is so.
     pub fn change_voters(&mut self, now: Time, request: VoterRequest) -> Result<(), VoterRefusal> {
         let change = self.replica.change_of_voters(now, request)?;
         self.replica.step(now, Input::Change(change), &mut self.out);

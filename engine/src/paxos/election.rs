@@ -13,7 +13,7 @@
 //! An election timeout is the configured one, or more for a peer whose path is long ([`RoundTrips::timeout_ns`]).
 
 mod departures;
-mod disks;
+pub(super) mod disks;
 mod sources;
 mod veto;
 
@@ -116,7 +116,7 @@ impl Election {
         let last = &mut self.heard[usize::from(from.0)];
         let stalled = last
             .as_ref()
-            .filter(|last| disks::stands_still(&last.heartbeat, &heartbeat));
+            .filter(|last| disks::Progress::of(&last.heartbeat).stands_still(&heartbeat));
         let disk_worked_at = stalled.map_or(now, |last| last.disk_worked_at);
         let before = last.replace(LastHeartbeat {
             at: now,

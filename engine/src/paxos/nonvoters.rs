@@ -4,6 +4,7 @@
 use crate::config::Config;
 use crate::ids::{Incarnation, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Heartbeat, HeartbeatRole};
+use crate::paxos::election::disks::Progress;
 use crate::paxos::round_trips::RoundTrips;
 
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,9 @@ pub struct NonVoter {
     at: Time,
     /// It has been sent the slot that added it.
     was_told: bool,
+    disk: Progress,
+    /// Its disk has not stood still since the heartbeat before.
+    pub writes: bool,
     /// The incarnation of its disk, or the founding one if the disk has voted before. `None` as long as the replica has just started
     /// and finds out what its empty disk means.
     pub incarnation: Option<Incarnation>,
@@ -40,13 +44,25 @@ impl NonVoters {
             | HeartbeatRole::Leaderless => Some(Incarnation::FOUNDING),
         };
         self.ever_heard.insert(from);
-        self.heard[usize::from(from.0)] = Some(NonVoter {
+        let last = &mut self.heard[usize::from(from.0)];
+        *last = Some(NonVoter {
             at: now,
             was_told: false,
+            disk: Progress::of(heartbeat),
+            writes: last.is_none_or(|last| !last.disk.stands_still(heartbeat)),
             incarnation,
             held: heartbeat.commit_index,
             heard_from: heartbeat.heard_from,
         });
+    }
+
+    /// It is still heard with the same disk, and has yet to fetch the slot that added it.
+    pub fn note_fetching(&mut self, now: Time, voter: ReplicaId, incarnation: Incarnation) {
+        if let Some(heard) = &mut self.heard[usize::from(voter.0)]
+            && heard.incarnation == Some(incarnation)
+        {
+            heard.at = now;
+        }
     }
 
     /// Its process has ended, they say. The next one may have another disk, so what this one said of its own must not count.

@@ -240,6 +240,9 @@ impl Replica {
         match heartbeat.role {
             // It has no vote and no connection that a leader could rely on.
             HeartbeatRole::Readmitting { incarnation } => {
+                if commit_index < self.slots.members().since(from) {
+                    self.nonvoters.note_fetching(now, from, incarnation);
+                }
                 self.tell_of_addition(now, from, commit_index, out);
                 return self.readmit(now, from, incarnation, commit_index, out);
             }
@@ -334,7 +337,8 @@ impl Replica {
     fn is_in_the_way(&self, now: Time, candidate: ReplicaId, commit_index: Slot) -> bool {
         let config = &self.config;
         let others = self.election.voters_with_disks(config).without(candidate);
-        is_far_behind(commit_index, self.slots.commit_index(), config)
+        let own = self.slots.commit_index();
+        (is_far_behind(commit_index, own, config) || self.is_long_to_fetch(commit_index, own))
             && self.election.count_connected(now, config, others) >= config.quorums.connected()
     }
 

@@ -29,7 +29,10 @@ impl Replica {
             return Err(TransferRefusal::UnderWay);
         }
         let place = |peer| (leader.ballot, self.expected_of(peer, 1));
-        let suits = |peer| suits(peer, &self.election, now, &self.config, place(peer));
+        let suits = |peer| match suits(peer, &self.election, now, &self.config, place(peer)) {
+            Ok(()) if self.lags(peer) => Err(TransferRefusal::Behind),
+            verdict => verdict,
+        };
         match to {
             Some(to) if to == self.config.replica => Err(TransferRefusal::Leads),
             Some(to) if !self.voting_peers().contains(to) => Err(TransferRefusal::Unknown),

@@ -62,22 +62,24 @@ impl Replica {
             incarnation,
         };
         let members = self.slots.members();
-        // Never back to an earlier incarnation, whose heartbeat may arrive late: it was sent before the current one
-        // asked, and so without the slot that readmitted the current one.
-        let news = incarnation != Incarnation::FOUNDING
-            && incarnation != members.incarnation(replica)
-            && held >= members.since(replica);
-        let is_open = self.slots.open_readmissions().contains(replica);
-        if !news || !self.config.voters.contains(replica) || !self.serves() || is_open {
-            return;
-        }
+        let has_another_disk = self.config.voters.contains(replica)
+            && incarnation != Incarnation::FOUNDING
+            && incarnation != members.incarnation(replica);
+        let serves = self.serves();
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
         // That change was checked with this replica's vote. Whoever wants it asks again.
         leader
             .waiting_change
-            .take_if(|change| change.replica() != replica);
+            .take_if(|change| has_another_disk && change.replica() != replica);
+        // Never back to an earlier incarnation, whose heartbeat may arrive late: it was sent before the current one
+        // asked, and so without the slot that readmitted the current one.
+        let news = has_another_disk && held >= members.since(replica);
+        let is_open = self.slots.open_readmissions().contains(replica);
+        if !news || !serves || is_open {
+            return;
+        }
         let is_next = leader.in_flight_slots() == 0 && leader.waiting_change.is_none();
         if is_next && self.persist.has_room() {
             self.counters.readmissions_proposed += 1;

@@ -4,6 +4,7 @@ use crate::entry::{Readmission, VoterChange};
 use crate::ids::{Ballot, Incarnation, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Fetch, Heartbeat, HeartbeatRole, Record, Value};
 use crate::output::{LeaderEnd, Output};
+use crate::quorum::Quorums;
 use crate::wire::client::VoterRequest;
 
 use super::{Replica, Role};
@@ -40,7 +41,7 @@ pub enum VoterRefusal {
     /// It would delay the others until it has caught up.
     #[error("replica {} has yet to fetch {slots} slots", replica.0)]
     Behind {
-        /// The replica to be added.
+        /// The replica to be added, or one that a quorum would need after the change.
         replica: ReplicaId,
         /// How many slots it lacks.
         slots: u64,
@@ -150,8 +151,11 @@ impl Replica {
         if let Some(member) = unheard.find(|id| self.election.is_heard_by(now, config, *id)) {
             return Err(VoterRefusal::Unlinked { replica, member });
         }
-        let connected = self.count_writing(now, config.voters) + 1;
-        self.check_quorums(config.voters.len() + 1, connected)?;
+        let mut writing = self.writing(now, config.voters);
+        if heard.writes {
+            writing.insert(replica);
+        }
+        self.check_quorums(self.quorums_of(config.voters.len() + 1)?, writing)?;
         Ok(VoterChange::Add(Readmission {
             replica,
             incarnation,
@@ -170,8 +174,9 @@ impl Replica {
         // A successor may reach more than this leader does, and checks again.
         let is_for_successor =
             replica == config.replica && self.election.others_hear_more(now, config);
+        let next = self.quorums_of(rest.len())?;
         if !is_for_successor {
-            self.check_quorums(rest.len(), self.count_writing(now, rest))?;
+            self.check_quorums(next, self.writing(now, rest))?;
         }
         // This comes last, so that no leader hands over for nothing.
         if replica == config.replica {
@@ -180,15 +185,35 @@ impl Replica {
         Ok(VoterChange::Remove(replica))
     }
 
-    fn check_quorums(&self, after: usize, connected: usize) -> Result<(), VoterRefusal> {
+    /// Those of these voters that are connected and have a disk that works.
+    fn writing(&self, now: Time, of: ReplicaSet) -> ReplicaSet {
+        let writes =
+            |voter: &ReplicaId| self.count_writing(now, [*voter].into_iter().collect()) > 0;
+        of.iter().filter(writes).collect()
+    }
+
+    fn quorums_of(&self, after: usize) -> Result<Quorums, VoterRefusal> {
         let (before, after) = (self.config.quorums, after as u8);
         let next = self.founding.resized(after);
         if !before.precede(&next) {
             let before = before.replicas;
             return Err(VoterRefusal::Quorums { before, after });
         }
+        Ok(next)
+    }
+
+    /// Whether the cluster would go on at once with those that are `writing`.
+    fn check_quorums(&self, next: Quorums, writing: ReplicaSet) -> Result<(), VoterRefusal> {
+        let (after, connected) = (next.replicas, writing.len());
         if connected < next.connected() {
             return Err(VoterRefusal::Disconnected { after, connected });
+        }
+        // The quorums can do without so many.
+        let spare = connected - usize::from(next.accept);
+        let peers = writing.without(self.config.replica);
+        if let Some(replica) = peers.iter().filter(|peer| self.lags(*peer)).nth(spare) {
+            let slots = (self.slots.commit_index().0).saturating_sub(self.held_by(replica).0);
+            return Err(VoterRefusal::Behind { replica, slots });
         }
         Ok(())
     }
@@ -202,13 +227,20 @@ impl Replica {
         self.propose_change(now, out);
     }
 
-    /// Proposes the change that waits, as soon as every slot before it is chosen.
+    /// Proposes the change that waits, as soon as every slot before it is chosen. It is given up if a replica that it needs has
+    /// failed meanwhile.
     pub(super) fn propose_change(&mut self, now: Time, out: &mut Output) {
         if let Role::Leader(leader) = &mut self.role
             && leader.in_flight_slots() == 0
             && let Some(change) = leader.waiting_change.take()
         {
-            self.propose(now, change.encode(), out);
+            let allowed = match change {
+                VoterChange::Add(added) => self.addition(now, added.replica),
+                VoterChange::Remove(replica) => self.removal(now, replica),
+            };
+            if allowed == Ok(change) {
+                self.propose(now, change.encode(), out);
+            }
         }
     }
 

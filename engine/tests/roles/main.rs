@@ -26,6 +26,7 @@ mod former_lives;
 mod gaps;
 mod gathering;
 mod held;
+mod lag;
 mod leader;
 mod leading;
 mod learner;

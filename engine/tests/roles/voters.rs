@@ -1,5 +1,6 @@
 //! Replicas that are added and removed while the cluster works.
 
+mod quorums;
 mod waiting;
 
 use synod_engine::Slot;
@@ -30,7 +31,7 @@ fn add(replica: u8) -> VoterChange {
 }
 
 /// Replica 4 with an empty disk, which holds every slot up to `held`.
-fn joining(held: u64) -> Message {
+pub fn joining(held: u64) -> Message {
     let incarnation = Incarnation(77);
     heartbeat(
         Ballot::ZERO,
@@ -39,7 +40,7 @@ fn joining(held: u64) -> Message {
     )
 }
 
-fn ask(one: &One, request: VoterRequest) -> Result<VoterChange, VoterRefusal> {
+pub fn ask(one: &One, request: VoterRequest) -> Result<VoterChange, VoterRefusal> {
     let now = synod_engine::Time(one.now);
     one.replica.change_of_voters(now, request)
 }
@@ -60,7 +61,7 @@ fn accepted_by_four(ballot: Ballot, through: u64) -> Message {
 }
 
 /// A leader of three, after slot 1, that hears a fourth.
-fn with_a_fourth() -> (One, Ballot) {
+pub fn with_a_fourth() -> (One, Ballot) {
     let (mut one, ballot) = One::established(config(3));
     one.receive(3, heartbeat(ballot, HeartbeatRole::Follower, 1));
     one.receive(2, heartbeat(ballot, HeartbeatRole::Follower, 1));
@@ -141,39 +142,6 @@ fn a_change_that_cannot_be_made_is_refused_with_its_reason() {
     assert_eq!(ask(&follower, add), Err(VoterRefusal::NotLeader));
 }
 
-/// It is heard, but the two that would remain could choose nothing.
-#[test]
-fn no_replica_is_removed_if_the_rest_would_need_one_whose_disk_hangs() {
-    let (mut one, ballot) = One::established(config(3));
-    let follows = heartbeat(ballot, HeartbeatRole::Follower, 1);
-    let Message::Heartbeat(mut hangs) = follows.clone() else {
-        unreachable!("it is a heartbeat");
-    };
-    hangs.unsynced_bytes = 100;
-    for _ in 0..3 {
-        one.now += one.config.timers.election_timeout_ns / 2;
-        one.receive(2, follows.clone());
-        one.receive(3, Message::Heartbeat(hangs.clone()));
-    }
-    let (after, connected) = (2, 1);
-    for needed in [TWO, ME] {
-        let refusal = VoterRefusal::Disconnected { after, connected };
-        assert_eq!(ask(&one, VoterRequest::Remove(needed)), Err(refusal));
-    }
-    let removal = ask(&one, VoterRequest::Remove(ReplicaId(3)));
-    assert_eq!(removal, Ok(VoterChange::Remove(ReplicaId(3))));
-}
-
-#[test]
-fn a_leader_that_lacks_a_link_leaves_its_own_removal_to_a_successor() {
-    let (mut one, ballot) = One::established(config(3));
-    one.now += one.config.timers.election_timeout_ns;
-    one.receive(2, heartbeat(ballot, HeartbeatRole::Follower, 1));
-    let refusal = ask(&one, VoterRequest::Remove(ME)).expect_err("it leads");
-    let known_by_clients = "replica 1 leads: transfer the leadership first";
-    assert_eq!(refusal.to_string(), known_by_clients);
-}
-
 #[test]
 fn who_lags_behind_is_added_later() {
     let (mut one, ballot) = with_a_fourth();
@@ -210,28 +178,6 @@ fn a_far_replica_may_lag_by_what_is_chosen_in_its_round_trips() {
         ask(&one, VoterRequest::Add(FOUR)).is_ok()
     });
     assert_eq!(is_added, [false, true]);
-}
-
-#[test]
-fn quorums_that_would_miss_each_other_allow_no_change() {
-    let mut config = config(4);
-    config.quorums = Quorums {
-        replicas: 4,
-        prepare: 3,
-        accept: 2,
-    };
-    let mut one = One::new(config);
-    let ballot = one.stand();
-    one.receive(2, promise(ballot, 0, &[]));
-    one.receive(3, promise(ballot, 0, &[]));
-    one.receive(2, accepted(ballot, 1));
-    one.receive(5, joining(1));
-    let refusal = VoterRefusal::Quorums {
-        before: 4,
-        after: 5,
-    };
-    let add = VoterRequest::Add(ReplicaId(5));
-    assert_eq!(ask(&one, add), Err(refusal));
 }
 
 /// The promise of replica 2 for `ballot`, with values accepted in slots 1, 2, … at an earlier one.

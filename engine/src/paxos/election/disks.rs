@@ -2,7 +2,7 @@
 
 use super::Election;
 use crate::config::Config;
-use crate::ids::{ReplicaId, ReplicaSet};
+use crate::ids::{ReplicaId, ReplicaSet, Slot};
 use crate::message::Heartbeat;
 
 impl Election {
@@ -17,7 +17,23 @@ impl Election {
     }
 }
 
-/// Whether a disk had something to write, and seems to have written nothing between two heartbeats.
-pub(super) fn stands_still(before: &Heartbeat, after: &Heartbeat) -> bool {
-    (1..=after.unsynced_bytes).contains(&before.unsynced_bytes) && after.stored == before.stored
+/// How far a disk had come when a heartbeat was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    stored: Slot,
+    unsynced_bytes: u32,
+}
+
+impl Progress {
+    pub fn of(heartbeat: &Heartbeat) -> Progress {
+        Progress {
+            stored: heartbeat.stored,
+            unsynced_bytes: heartbeat.unsynced_bytes,
+        }
+    }
+
+    /// Whether the disk had something to write, and seems to have written nothing until a later heartbeat.
+    pub fn stands_still(self, later: &Heartbeat) -> bool {
+        (1..=later.unsynced_bytes).contains(&self.unsynced_bytes) && later.stored == self.stored
+    }
 }

@@ -47,3 +47,38 @@ fn no_readmission_is_proposed_above_an_open_change() {
     one.receive(3, accepted(ballot, 2));
     assert_eq!(one.count(metrics::READMISSIONS_PROPOSED), 1);
 }
+
+/// It can't be readmitted before it has fetched the slot that gave it its last vote.
+#[test]
+fn the_same_holds_for_a_voter_that_has_been_readmitted_before() {
+    let (mut one, ballot) = with_a_fourth();
+    one.receive(2, joining(1));
+    one.receive(3, accepted(ballot, 2));
+    let Message::Heartbeat(mut votes) = heartbeat(ballot, HeartbeatRole::Follower, 2) else {
+        unreachable!("it is a heartbeat");
+    };
+    votes.member_since = Slot(2);
+    one.receive(2, Message::Heartbeat(votes));
+    one.step(Input::Entry(request(9).into()));
+    change(&mut one, VoterRequest::Remove(ReplicaId(3)));
+    let incarnation = Incarnation(78);
+    let role = HeartbeatRole::Readmitting { incarnation };
+    one.receive(2, heartbeat(Ballot::ZERO, role, 0));
+    one.receive(3, accepted(ballot, 3));
+    assert_eq!(one.replica.commit_index(), Slot(3));
+    assert!(!one.replica.is_changing_voters());
+}
+
+#[test]
+fn a_change_that_still_waits_is_given_up_when_a_replica_that_it_needs_has_ended() {
+    let removal = VoterRequest::Remove(ReplicaId(3));
+    for (asked, ended) in [(removal, TWO), (VoterRequest::Add(FOUR), FOUR)] {
+        let (mut one, ballot) = with_a_fourth();
+        one.step(Input::Entry(request(9).into()));
+        change(&mut one, asked);
+        one.step(Input::PeerGone(ended));
+        one.receive(3, accepted(ballot, 2));
+        assert_eq!(one.replica.commit_index(), Slot(2));
+        assert!(!one.replica.is_changing_voters(), "{asked:?}");
+    }
+}

@@ -1,0 +1,32 @@
+//! Replicas that lack so many bytes that nobody should be made to wait for them, however few slots that is.
+
+use crate::ids::{ReplicaId, Slot};
+
+use super::{Replica, Role};
+
+/// That is 16 MiB by default. A replica that keeps up lacks one window at most.
+const LAG_WINDOWS_MAX: u64 = 4;
+
+impl Replica {
+    /// Whether a peer of this leader is that far behind one that keeps up. It may or may not have a vote.
+    pub(super) fn lags(&self, peer: ReplicaId) -> bool {
+        self.is_long_to_fetch(self.held_by(peer), self.expected_of(peer, 1))
+    }
+
+    /// How far a peer is known to have come.
+    pub(super) fn held_by(&self, peer: ReplicaId) -> Slot {
+        let reported = self.peer_commit_indexes.reported(peer);
+        match &self.role {
+            Role::Leader(leader) if self.config.voters.contains(peer) => {
+                reported.max(leader.acknowledged_by(peer))
+            }
+            Role::Leader(_) | Role::Candidate(_) | Role::Follower => reported,
+        }
+    }
+
+    /// Whether the slots after `held` and up to `through` are that much, or are only left as a snapshot.
+    pub(super) fn is_long_to_fetch(&self, held: Slot, through: Slot) -> bool {
+        let bytes_max = LAG_WINDOWS_MAX * self.config.limits.window_bytes_max as u64;
+        held.next() < self.trim_floor() || self.slots.bytes_between(held, through) > bytes_max
+    }
+}
