@@ -200,6 +200,10 @@ impl Member {
                 self.ready.push_back(Ready::TimedOut { first, count });
             }
             Event::Failed(failure) => {
+                if let SessionError::OverLimit { number, .. } = failure {
+                    // Earlier commands were not refused, and may have been executed.
+                    self.give_up(number, |first| ClientError::Timeout { first, count: 1 });
+                }
                 for (_, waiting) in self.calls.drain(..) {
                     let _ = waiting.send(Err(failure.clone().into()));
                 }
