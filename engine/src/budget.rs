@@ -5,8 +5,9 @@
 //! what no line covers.
 
 use crate::checked_values::CHECKED_BYTES_MAX;
-use crate::client::REQUEST_BYTES_MAX;
-use crate::config::{Config, FETCHES_PER_TURN_MAX, Limits, unsynced_with_promises_max};
+use crate::config::{
+    BATCH_BYTES_CEILING, Config, FETCHES_PER_TURN_MAX, Limits, unsynced_with_promises_max,
+};
 use crate::message::{MEMORY_PER_BYTE_MAX, SNAPSHOT_PART_BYTES_MAX, Value};
 use crate::output::Outgoing;
 use crate::paxos::cache::CACHE_SLOTS_MAX;
@@ -33,7 +34,7 @@ type Lines = Vec<(&'static str, usize)>;
 pub fn memory_budget(config: &Config) -> Vec<(&'static str, u64)> {
     let config = &countable(config.clone());
     let limits = &config.limits;
-    let lines = [of_values(config), of_clients(limits), of_snapshots(limits)]
+    let lines = [of_values(config), of_clients(), of_snapshots(limits)]
         .into_iter()
         .flatten();
     lines.map(|(name, bytes)| (name, bytes as u64)).collect()
@@ -87,9 +88,9 @@ fn of_values(config: &Config) -> Lines {
     ]
 }
 
-fn of_clients(limits: &Limits) -> Lines {
+fn of_clients() -> Lines {
     // The last run may exceed the limit on queries. It costs the most if they are all empty.
-    let frame = limits.request_bytes_max.max(REQUEST_BYTES_MAX);
+    let frame = BATCH_BYTES_CEILING;
     let run = frame + frame / LENGTH_BYTES * QUERY_COST_BYTES;
     vec![
         ("session_table", SESSIONS_MAX * SESSION_BYTES),

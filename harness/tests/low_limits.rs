@@ -3,6 +3,10 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
+use synod_node::ClientFile;
+use synod_transport::client::SessionError;
+use synod_transport::{Client, ClientError};
+
 use crate::common::{Files, directory, synod};
 
 const SEGMENTS: &str = "[storage]\nsegment_bytes = 4194304\n";
@@ -19,6 +23,34 @@ fn it_starts_and_tells_a_client_whose_request_is_too_long() {
     assert!(said.contains("exceeds a limit of 16384"), "{said}");
     assert_eq!(files.client(&["put", "key", "value"]).code, Some(0));
     assert_eq!(replica.stop(), Some(0));
+}
+
+#[tokio::test]
+async fn a_client_is_told_however_far_its_own_limit_is_above_that_of_the_replicas() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    files.configure(SEGMENTS);
+    let _replica = files.start(1, true);
+    let config = ClientFile::read(files.client_config()).and_then(|file| file.config());
+    let mut config = config.expect("it was written");
+    config.request_bytes_max = usize::MAX;
+    let client = Client::connect(config).await.expect("it runs");
+    let never = client.call(vec![0; 2 << 20].into()).await;
+    assert!(matches!(never, Err(ClientError::Submit(_))), "{never:?}");
+    let called = tokio::join!(
+        client.call("a".into()),
+        client.call(vec![0; 1 << 20].into())
+    );
+    let Err(ClientError::Session(SessionError::OverLimit { limit, .. })) = called.1 else {
+        panic!("{called:?}");
+    };
+    assert_eq!(limit, 512 << 10);
+    // Its reply may not have come by then.
+    assert!(
+        matches!(called.0, Ok(_) | Err(ClientError::Timeout { .. })),
+        "{:?}",
+        called.0
+    );
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use synod_engine::client::REQUEST_BYTES_MAX;
+use synod_engine::config::BATCH_BYTES_CEILING;
 use synod_process::failure::usage;
 use synod_transport::{
     IdentityError, Inbox, Limits, QuicNetwork, Resolver, Terms, TransportConfig, TransportError,
@@ -92,7 +92,7 @@ pub fn fitted(mut limits: Limits, config: &ReplicaConfig) -> Limits {
         .batch_bytes_max
         .max(engine.limits.fetch_bytes_max);
     // Only the engine can tell a client of a lower limit. One that is disconnected instead sends its request again and again.
-    limits.request_bytes_max = framed(engine.limits.request_bytes_max.max(REQUEST_BYTES_MAX));
+    limits.request_bytes_max = framed(BATCH_BYTES_CEILING);
     limits.frame_bytes_max = limits.frame_bytes_max.max(framed(of_peers));
     limits
 }

@@ -38,6 +38,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_engine::client::{Session, SessionConfig, SubmitError, resend_delay_ns};
+use synod_engine::config::BATCH_BYTES_CEILING;
 use synod_engine::ids::{ClusterId, CommandNumber, ReplicaId, ReplicaSet, SessionId, Time};
 use synod_engine::prefetch::{Prefetch, Region};
 use synod_engine::wire::client::{LENGTH_BYTES, ReadMode, ReplicaStatus, Replies};
@@ -81,7 +82,7 @@ pub struct ClientConfig {
     /// The maximum number of commands that have no reply, or whose reply has not been taken yet.
     pub outstanding_max: u32,
     /// The maximum bytes of one command or run, with its lengths and the header of its request: [`REQUEST_BYTES_MAX`], unless the replicas have
-    /// another `request_bytes_max`. A replica ends the session or the connection of a client that exceeds its limit.
+    /// another `request_bytes_max`. A replica ends the session of a client that exceeds its limit.
     pub request_bytes_max: usize,
     /// The largest UDP payload that path discovery tries. It does not limit what replicas send, which discover their paths themselves.
     pub mtu_max: u16,
@@ -172,6 +173,9 @@ impl Client {
     }
 
     /// Executes one command and returns its reply.
+    ///
+    /// Calls that wait together travel in one request, whose replies have [4 MiB](synod_engine::reply::REPLIES_BYTES_MAX) in all. One that
+    /// finds no room there is empty, although its command was executed. So read long values with [`Client::query`].
     pub async fn call(&self, command: Bytes) -> Result<Bytes, ClientError> {
         let run = run_of_one(&command)?;
         let (sender, receiver) = tokio::sync::oneshot::channel();
@@ -435,7 +439,8 @@ fn session_config(config: &ClientConfig, token: u64) -> Result<SessionConfig, Cl
         token,
         reads: config.reads,
         outstanding_max: config.outstanding_max,
-        request_bytes_max: config.request_bytes_max,
+        // No replica even reads a longer one, so none could refuse it.
+        request_bytes_max: config.request_bytes_max.min(BATCH_BYTES_CEILING),
         retry_after_ns: nanos(RETRY_AFTER),
         resend_delay_ns: resend_delay_ns(nanos(config.deadline)),
         deadline_ns: nanos(config.deadline),
