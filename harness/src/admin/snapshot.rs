@@ -65,8 +65,6 @@ pub async fn run(config: &ClientConfig, wanted: &SnapshotArguments) -> anyhow::R
 async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Result<Taken> {
     let first = caught_up(client, replica, wait).await?;
     let (began, id) = (Instant::now(), replica.0);
-    let failures =
-        |status: &ReplicaStatus| status.metrics.get(metrics::SNAPSHOTS_FAILED).unwrap_or(0);
     let mut asked_after = None;
     loop {
         let status = client.status(replica).await.map_err(failed)?;
@@ -81,11 +79,14 @@ async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Re
         }
         // The first failure may be that of a snapshot which was under way before.
         anyhow::ensure!(
-            failures(&status) <= failures(&first) + 1,
+            failed_writes(&status) <= failed_writes(&first) + 1,
             "replica {id} could not write its snapshot: its log says why"
         );
         // A failure ends the request, and a restart forgets it.
-        let setbacks = Some((failures(&status), client.counters().reconnects));
+        let setbacks = Some((
+            value(metrics::SNAPSHOTS_FAILED),
+            client.counters().reconnects,
+        ));
         if status.applied >= first.applied && asked_after != setbacks {
             asked_after = setbacks;
             client.snapshot(replica).await.map_err(failed)?;
@@ -98,6 +99,12 @@ async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Re
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Snapshots that failed for another reason than that commands outran them, which ends with the burst.
+fn failed_writes(status: &ReplicaStatus) -> u64 {
+    let value = |metric| status.metrics.get(metric).unwrap_or(0);
+    value(metrics::SNAPSHOTS_FAILED).saturating_sub(value(metrics::SNAPSHOTS_OVER_LIMIT))
 }
 
 /// The status of a replica once it has applied what the leader has now. Otherwise a backup could lack any amount of data, unnoticed.
