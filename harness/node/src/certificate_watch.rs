@@ -57,10 +57,19 @@ type Stamps = [Stamp; 4];
 impl Watch {
     fn new(certificates: Certificates, renewal: Renewal) -> Watch {
         let stamps = stamps(&certificates);
+        // The files may have been replaced since the process read them.
+        let are_in_use =
+            (certificates.load().ok().zip(renewal.identity())).is_some_and(|(now, then)| {
+                now.fingerprint() == then.fingerprint() && now.revoked() == then.revoked()
+            });
         Watch {
             certificates,
             renewal,
-            tried: stamps,
+            tried: if are_in_use {
+                stamps
+            } else {
+                Stamps::default()
+            },
             seen: stamps,
             waiting: None,
             end: EndNotice::default(),
@@ -263,6 +272,22 @@ mod tests {
         watch.look(false, clock);
         assert_ne!(in_use(), old);
         assert!(watch.waiting.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_key_that_is_revoked_while_the_process_starts_is_not_missed() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, now) = (directory.path(), Clock::default().now());
+        let set = CertificateSet::make(path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
+        set.issue(&Holder::Replica(ReplicaId(1)), Life::days(now, 30))
+            .unwrap();
+        let certificates = certificates_in(path);
+        let config = only_replica(certificates.load().unwrap());
+        let (network, _inbox) = synod_transport::start(config).unwrap();
+
+        std::fs::write(path.join("revoked.txt"), "ab".repeat(32)).unwrap();
+        Watch::new(certificates, network.renewal()).look(false, Clock::default());
+        assert_eq!(network.renewal().identity().unwrap().revoked().len(), 1);
     }
 
     #[tokio::test]
