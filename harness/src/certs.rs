@@ -105,8 +105,12 @@ fn renew(
             // It is needed to revoke the old key, and is about to be overwritten.
             let old = Certificate::read_all(&path).map_err(usage)?[0].key_fingerprint;
             set.replace(&holder, life).map_err(usage)?;
+            let who = match holder {
+                Holder::Replica(_) => "replica and client",
+                _ => "replica",
+            };
             note!(
-                "the old key of {holder} works until revoked.txt of every replica has this line: {old}"
+                "the old key of {holder} works until revoked.txt of every {who} has this line: {old}"
             );
             "key and certificate"
         } else {

@@ -337,6 +337,7 @@ before its certificate expires, a replica warns once a day; its status has the c
 \n\
 To revoke a key, add the fingerprint from --show as a line to revoked.txt beside the ca.pem of every replica, or to the\n\
 file that `revoked` in [certificates] names. The connections of all its certificates end, and they get no new ones.\n\
+The key of a replica also belongs on the list of every gateway and client, which you then restart.\n\
 \n\
 To change the CA: (1) make a second set with the same id, synod certs --out new --cluster ID; (2) append new/ca.pem\n\
 to the ca.pem of every replica and client, so that both CAs are trusted; (3) replace certificates and keys by those of the\n\

@@ -204,3 +204,22 @@ fn hosts_are_changed_whatever_became_of_them() {
     lab.write(&["b"]);
     lab.done(&["down", "--force"]);
 }
+
+#[test]
+fn a_new_host_gets_the_list_of_revoked_keys() {
+    let _turn = one_at_a_time();
+    let lab = Lab {
+        directory: directory(),
+        port: free_port(),
+    };
+    lab.write(&["a"]);
+    lab.done(&["up"]);
+    let (path, line) = (lab.directory.path(), "ab".repeat(32));
+    std::fs::write(path.join("lab.state/certificates/revoked.txt"), &line).expect("written");
+    lab.write(&["a", "b"]);
+    lab.done(&["add", "b"]);
+    let listed = std::fs::read_to_string(path.join("b/synod-lab/revoked.txt"));
+    assert_eq!(listed.expect("it was copied"), line);
+    lab.done(&["down"]);
+    assert!(!lab.has_files("b"));
+}

@@ -9,6 +9,8 @@ use synod_process::random::random_u64;
 use synod_transport::{Certificate, Identity, Revoked, certificates_in};
 
 const DAY_S: u64 = 86_400;
+/// The list of revoked keys, beside the certificate of the CA.
+pub const REVOKED: &str = "revoked.txt";
 
 /// A cluster id as people write it: up to 32 hexadecimal digits, not zero.
 pub fn parse_cluster(text: &str) -> Result<ClusterId, String> {
@@ -141,7 +143,7 @@ impl Certificates {
 
     #[doc(hidden)]
     pub fn revoked_file(&self) -> PathBuf {
-        let beside = || self.ca.with_file_name("revoked.txt");
+        let beside = || self.ca.with_file_name(REVOKED);
         self.revoked.clone().unwrap_or_else(beside)
     }
 }
