@@ -131,6 +131,8 @@ milestones! {
     SegmentRecycled "segment-recycled" (WAL_SEGMENTS_RECYCLED): "a trimmed segment was used again",
     WaitForSegment "wait-for-segment" (WAL_WAITS_FOR_SEGMENT): "records waited because no new segment was ready",
     WriteWithoutRoom "write-without-room": "a write to the WAL found no room",
+    WriteSleptThrough "write-slept-through": "a write to the WAL ended, and no turn followed because nothing waited for it",
+    ReadEndedLater "read-ended-later": "a read of the WAL ended after the turn that asked for it",
     StatesCompared "states-compared" (STATE_HASHES_EQUAL): "two replicas compared their states",
 
     // Starts.

@@ -136,11 +136,17 @@ struct Process {
     ended: VecDeque<SnapshotEvent>,
     parts_read: u64,
     parts_read_max: usize,
+    /// See [`crate::swarm::Plan::has_background`].
+    has_background: bool,
+    /// The snapshot that was begun last has failed, and what else comes of it is ignored.
+    has_failed: bool,
 }
 
 enum Work {
     Write(usize),
     Finish(File),
+    /// It was abandoned when the disk had all of it, so it becomes durable and nobody is told.
+    FinishUntold(File),
     Read {
         slot: Slot,
         offset: u64,
@@ -150,7 +156,7 @@ enum Work {
 
 impl SimulatedStore {
     /// At most `parts_read_max` parts are read at once.
-    pub fn open(disk: SnapshotDisk, parts_read_max: usize) -> SimulatedStore {
+    pub fn open(disk: SnapshotDisk, parts_read_max: usize, has_background: bool) -> SimulatedStore {
         SimulatedStore {
             infos: disk.infos(),
             process: Rc::new(RefCell::new(Process {
@@ -161,6 +167,8 @@ impl SimulatedStore {
                 ended: VecDeque::new(),
                 parts_read: 0,
                 parts_read_max,
+                has_background,
+                has_failed: false,
             })),
         }
     }
@@ -181,7 +189,7 @@ impl SimulatedStore {
         for work in under_way {
             match work {
                 Work::Finish(file) if random.permille(500) => process.disk.keep(file),
-                Work::Finish(_) | Work::Write(_) | Work::Read { .. } => {}
+                Work::Finish(_) | Work::FinishUntold(_) | Work::Write(_) | Work::Read { .. } => {}
             }
         }
     }
@@ -212,18 +220,30 @@ impl Process {
     fn complete_next(&mut self) -> Option<Slot> {
         match self.under_way.pop_front() {
             None => {}
-            Some(Work::Write(bytes)) => self.backlog -= bytes,
+            Some(Work::Write(bytes)) => {
+                self.backlog -= bytes;
+                if self.has_background
+                    && let Some((slot, _)) = self.writing
+                    && !self.disk.takes()
+                {
+                    self.forget_writing();
+                    self.has_failed = true;
+                    self.fail(slot);
+                }
+            }
+            Some(Work::FinishUntold(file)) => {
+                if self.disk.takes() {
+                    self.disk.keep(file);
+                }
+            }
             Some(Work::Finish(file)) => {
                 let info = file.info;
                 if self.disk.takes() {
                     self.disk.keep(file);
                     self.ended.push_back(SnapshotEvent::Durable(info));
                     return Some(info.slot);
-                } else {
-                    let why = "the simulated disk refuses".to_string();
-                    let slot = info.slot;
-                    self.ended.push_back(SnapshotEvent::Failed { slot, why });
                 }
+                self.fail(info.slot);
             }
             Some(Work::Read {
                 slot,
@@ -235,6 +255,23 @@ impl Process {
             }
         }
         None
+    }
+
+    fn fail(&mut self, slot: Slot) {
+        let why = "the simulated disk refuses".to_string();
+        self.ended.push_back(SnapshotEvent::Failed { slot, why });
+    }
+
+    fn forget_writing(&mut self) {
+        self.writing = None;
+        self.backlog = 0;
+        let under_way = std::mem::take(&mut self.under_way).into_iter();
+        let left = under_way.filter_map(|work| match work {
+            Work::Finish(file) if self.has_background => Some(Work::FinishUntold(file)),
+            Work::Finish(_) | Work::Write(_) => None,
+            Work::FinishUntold(_) | Work::Read { .. } => Some(work),
+        });
+        self.under_way = left.collect();
     }
 
     fn read(&mut self, slot: Slot, offset: u64, bytes: usize) -> SnapshotEvent {
@@ -268,10 +305,14 @@ impl SnapshotStore for SimulatedStore {
             "one snapshot is written at a time"
         );
         process.writing = Some((slot, Vec::new()));
+        process.has_failed = false;
     }
 
     fn append(&mut self, bytes: Bytes) {
         let mut process = self.process.borrow_mut();
+        if process.has_failed {
+            return;
+        }
         let Some((_, written)) = &mut process.writing else {
             panic!("bytes are appended to no snapshot");
         };
@@ -286,6 +327,9 @@ impl SnapshotStore for SimulatedStore {
 
     fn finish(&mut self, checksum: u64, origin: Origin) {
         let mut process = self.process.borrow_mut();
+        if process.has_failed {
+            return;
+        }
         let (slot, bytes) = process.writing.take().expect("a snapshot is being written");
         let info = SnapshotInfo {
             slot,
@@ -308,11 +352,7 @@ impl SnapshotStore for SimulatedStore {
 
     fn abandon(&mut self) {
         let mut process = self.process.borrow_mut();
-        process.writing = None;
-        process
-            .under_way
-            .retain(|work| matches!(work, Work::Read { .. }));
-        process.backlog = 0;
+        process.forget_writing();
         process.ended.retain(|event| {
             !matches!(
                 event,

@@ -1,6 +1,7 @@
 //! What is drawn from a seed (swarm testing, Groce et al., ISSTA 2012): the size of the cluster, its limits and
 //! timers, which faults strike and how often, and what the clients do. Some seeds are calm and some are hell.
 
+mod background;
 mod clients;
 mod datagrams;
 mod queries;
@@ -71,6 +72,8 @@ pub struct Plan {
     pub limits: Limits,
     /// Whether each replica gets other limits than those whenever it starts.
     pub reconfigures: bool,
+    /// Whether reads and snapshots are out of step with the event loop, as those of production's threads are.
+    pub has_background: bool,
     pub segment_bytes: u64,
     pub segments_ready: usize,
     pub writes_in_flight_max: usize,
@@ -170,6 +173,7 @@ impl Plan {
             timers: Timers::default(),
             limits: small_limits(64 * KIB as u64),
             reconfigures: false,
+            has_background: false,
             segment_bytes: 64 * KIB as u64,
             segments_ready: 1,
             writes_in_flight_max: 4,
@@ -226,6 +230,7 @@ impl Plan {
         plan.draw_replication(seed);
         plan.draw_savings(seed);
         plan.draw_reconfiguration(seed);
+        plan.draw_background(seed);
         plan.draw_queries(seed, bounds.faults);
         let preference = &mut Random::new(seed, PREFERENCE_STREAM);
         if plan.faults.contains(Fault::Transfer) && preference.permille(PREFERENCE_SEEDS) {

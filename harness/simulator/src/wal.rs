@@ -25,6 +25,17 @@ struct Shared {
     durable: Lsn,
     /// The floor that it was told to trim to since the simulation looked last.
     trimmed: Option<Slot>,
+    /// Whether reads end only when the simulation says so.
+    delays_reads: bool,
+    reads: Reads,
+}
+
+/// How many reads that the driver has not taken yet are in each state.
+#[derive(Default)]
+struct Reads {
+    asked: usize,
+    under_way: usize,
+    ended: usize,
 }
 
 /// A record on its way into the WAL. The value is what the checkers learn proposals from.
@@ -35,12 +46,14 @@ pub struct Appended {
 }
 
 impl SimulatedWal {
-    pub fn new(core: WalCore<MemoryBackend>, durable: Lsn) -> SimulatedWal {
+    pub fn new(core: WalCore<MemoryBackend>, durable: Lsn, delays_reads: bool) -> SimulatedWal {
         SimulatedWal(Rc::new(RefCell::new(Shared {
             core,
             appended: Vec::new(),
             durable,
             trimmed: None,
+            delays_reads,
+            reads: Reads::default(),
         })))
     }
 
@@ -60,6 +73,26 @@ impl SimulatedWal {
         let before = backend.under_way();
         backend.complete(i);
         backend.under_way() < before
+    }
+
+    /// Returns how many reads were asked for since the simulation looked last.
+    pub fn start_reads(&self) -> usize {
+        let reads = &mut self.0.borrow_mut().reads;
+        reads.under_way += reads.asked;
+        std::mem::take(&mut reads.asked)
+    }
+
+    pub fn reads_under_way(&self) -> usize {
+        self.0.borrow().reads.under_way
+    }
+
+    /// Ends the oldest read that is under way. False if there is none.
+    pub fn complete_read(&self) -> bool {
+        let reads = &mut self.0.borrow_mut().reads;
+        let ending = reads.under_way.min(1);
+        reads.under_way -= ending;
+        reads.ended += ending;
+        ending > 0
     }
 
     pub fn claimed_durable(&self) -> Lsn {
@@ -99,6 +132,10 @@ impl Wal for SimulatedWal {
         self.0.borrow_mut().core.submit();
     }
 
+    fn has_backlog(&self) -> bool {
+        self.0.borrow().core.has_backlog()
+    }
+
     fn durable(&mut self) -> Result<Lsn, WalError> {
         let mut shared = self.0.borrow_mut();
         let durable = shared.core.durable()?;
@@ -107,11 +144,23 @@ impl Wal for SimulatedWal {
     }
 
     fn read(&mut self, from: Slot, through: Slot, bytes_max: usize) -> bool {
-        self.0.borrow_mut().core.read(from, through, bytes_max)
+        let shared = &mut *self.0.borrow_mut();
+        let is_taken = shared.core.read(from, through, bytes_max);
+        match shared.delays_reads {
+            true => shared.reads.asked += usize::from(is_taken),
+            false => shared.reads.ended += usize::from(is_taken),
+        }
+        is_taken
     }
 
     fn take_read(&mut self) -> Result<Option<WalRead>, WalError> {
-        self.0.borrow_mut().core.take_read()
+        let shared = &mut *self.0.borrow_mut();
+        if shared.reads.ended == 0 {
+            return Ok(None);
+        }
+        let read = shared.core.take_read()?;
+        shared.reads.ended -= usize::from(read.is_some());
+        Ok(read)
     }
 
     fn trim(&mut self, floor: Slot) {

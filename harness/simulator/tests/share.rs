@@ -192,3 +192,16 @@ fn replicas_may_get_other_limits_at_each_start() {
         }
     }
 }
+
+/// The fixed seeds are older than that too.
+#[test]
+fn reads_and_snapshots_may_be_out_of_step_with_the_event_loop() {
+    for seed in 13..=24 {
+        let mut plan = Plan::draw(seed, &bounds(&[3, 5], FaultSet::ALL));
+        plan.has_background = true;
+        let outcome = isolated(move || simulate(plan, Honest, Trace::default()));
+        if let Err(violation) = outcome {
+            panic!("seed {seed}, with work in the background: {violation}");
+        }
+    }
+}

@@ -47,8 +47,12 @@ impl<S: Seams> Member<S> {
         };
         let covers = recovery.covers();
         let (core, opened) = self.replay(plan, &mut recovery, agreement)?;
-        let store = SimulatedStore::open(self.snapshots.clone(), plan.parts_read_max);
-        let wal = SimulatedWal::new(core, opened.last);
+        let store = SimulatedStore::open(
+            self.snapshots.clone(),
+            plan.parts_read_max,
+            plan.has_background,
+        );
+        let wal = SimulatedWal::new(core, opened.last, plan.has_background);
         let outbox = Outbox::new(plan.seed);
         let driver = recovery.start(
             self.clock.at(now),

@@ -16,6 +16,10 @@ const MS: u64 = 1_000_000;
 /// When a write without room is tried again.
 const ROOM_TRIED_NS: u64 = 100_000_000;
 
+/// So many of a thousand reads take this long on average.
+const LONG_READS: u64 = 30;
+const LONG_READ_NS: u64 = 100 * MS;
+
 impl<S: Seams> World<S> {
     /// Gives each write that the last turn started its time.
     pub(super) fn start_writes(&mut self, at: ReplicaId) {
@@ -45,7 +49,7 @@ impl<S: Seams> World<S> {
     }
 
     pub(super) fn written(&mut self, at: ReplicaId, life: u64, write: u64) {
-        let now = self.now;
+        let (now, may_sleep) = (self.now, self.plan.has_background);
         let member = self.member_mut(at);
         if member.life != life {
             return;
@@ -61,13 +65,47 @@ impl<S: Seams> World<S> {
         let Some(place) = running.writes.iter().position(|known| *known == write) else {
             return;
         };
+        let is_awaited = running.driver.awaits_disk();
         if running.wal.complete(place) {
             running.writes.remove(place);
         } else {
             member.milestones.note(Milestone::WriteWithoutRoom);
             self.schedule(now + ROOM_TRIED_NS, Event::Written { at, life, write });
         }
-        self.turn_soon(at);
+        match may_sleep && !is_awaited {
+            true => self.noted.note(Milestone::WriteSleptThrough),
+            false => self.turn_soon(at),
+        }
+    }
+
+    /// Gives each read that the last turn asked for its time. A few take long, as behind many writes.
+    pub(super) fn start_reads(&mut self, at: ReplicaId) {
+        let Some(running) = &self.member(at).running else {
+            return;
+        };
+        let life = self.member(at).life;
+        for _ in 0..running.wal.start_reads() {
+            let mean_ns = match self.stores.permille(LONG_READS) {
+                true => LONG_READ_NS,
+                false => self.plan.disk_jitter_ns,
+            };
+            let due = self.now + self.plan.disk_min_ns + self.stores.exponential(mean_ns);
+            self.schedule(due, Event::Read { at, life });
+        }
+    }
+
+    pub(super) fn read(&mut self, at: ReplicaId, life: u64) {
+        let member = self.member(at);
+        let Some(running) = member.running.as_ref().filter(|_| member.life == life) else {
+            return;
+        };
+        if self.now < member.stalled_until {
+            return self.schedule(member.stalled_until, Event::Read { at, life });
+        }
+        if running.wal.complete_read() && running.driver.awaits_disk() {
+            self.noted.note(Milestone::ReadEndedLater);
+            self.turn_soon(at);
+        }
     }
 
     /// Gives what the last turn asked of the place of snapshots its time.
@@ -193,6 +231,11 @@ impl<S: Seams> World<S> {
         for write in running.map_or(Vec::new(), |running| running.writes.clone()) {
             let at = replica;
             self.schedule(now, Event::Written { at, life, write });
+        }
+        let running = self.member(replica).running.as_ref();
+        for _ in 0..running.map_or(0, |running| running.wal.reads_under_way()) {
+            let at = replica;
+            self.schedule(now, Event::Read { at, life });
         }
         // What the place of snapshots has under way waits for the end of the stall as well, which is now.
         let member = self.member(replica);

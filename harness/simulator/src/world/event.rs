@@ -51,6 +51,11 @@ pub enum Event {
         life: u64,
         write: u64,
     },
+    /// A read of the WAL has ended.
+    Read {
+        at: ReplicaId,
+        life: u64,
+    },
     /// The place of snapshots finished something.
     Stored {
         at: ReplicaId,

@@ -329,6 +329,7 @@ impl<S: Seams> World<S> {
             }
             Event::Wake { at, life } => self.wake(at, life),
             Event::Written { at, life, write } => self.written(at, life, write),
+            Event::Read { at, life } => self.read(at, life),
             Event::Stored { at, life } => self.stored(at, life),
             Event::ToClient { connection, frame } => self.hand_to_client(connection, frame),
             Event::Client { index } => self.client_due(index),
@@ -445,6 +446,7 @@ impl<S: Seams> World<S> {
         }
         self.check_rest(at);
         self.start_writes(at);
+        self.start_reads(at);
         self.start_storing(at);
         self.watch_rivals(at);
         self.post(at);
