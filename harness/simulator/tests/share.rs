@@ -40,6 +40,8 @@ const RARE: &[&str] = &[
     "storm-served",
     "datagram-without-room",
     "throttled",
+    "write-slept-through",
+    "read-ended-later",
 ];
 
 fn bounds(replicas: &[u8], faults: FaultSet) -> Bounds {
