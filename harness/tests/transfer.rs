@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{Files, Replica, directory, wait_until};
+use rustix::process::{Signal, WaitOptions, kill_process, waitpid};
+
+use crate::common::{Files, Replica, SMALL_SEGMENTS, directory, wait_until};
 
 /// A cluster of three whose replicas follow their leader closely.
 fn cluster(files: &Files) -> BTreeMap<u8, Replica> {
@@ -74,6 +76,26 @@ fn a_leader_hands_over_before_it_ends_and_not_to_a_replica_that_is_gone() {
     let logs = (1..=3).map(|id| std::fs::read_to_string(files.log(id)).expect("a log"));
     let told = format!("replica {left} takes over");
     assert!(logs.into_iter().any(|log| log.contains(&told)), "{told}");
+}
+
+#[test]
+fn a_leader_that_ends_tries_a_second_successor() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 3);
+    // With these timers, the leader does not miss a replica at once.
+    let timers = "[timers]\nheartbeat_ms = 200\nelection_timeout_ms = 800\n";
+    files.configure(&format!("{SMALL_SEGMENTS}{timers}"));
+    let mut replicas = cluster(&files);
+    let leader = files.leader();
+    let first = files.admin(&["transfer", "--dry-run", "--json"]).json()["to"].as_u64();
+    let first = first.expect("a successor") as u8;
+    kill_process(replicas[&first].id(), Signal::STOP).expect("our child");
+    // Its other threads run until one of them has taken the signal.
+    waitpid(Some(replicas[&first].id()), WaitOptions::UNTRACED).expect("our child");
+    assert_eq!(replicas.remove(&leader).expect("it runs").stop(), Some(0));
+    let log = std::fs::read_to_string(files.log(leader)).expect("a log");
+    let told = format!("replica {} takes over", 6 - leader - first);
+    assert!(log.contains(&told), "{log}");
 }
 
 /// In a rolling upgrade, that answer is the signal to stop the next replica.

@@ -75,6 +75,8 @@ pub struct Leader {
     pub yields_at: Time,
     /// Before this time, it does not hand over because of its disk or its links.
     pub excused_until: Time,
+    /// The last replica that was to take over and did not.
+    pub failed_successor: Option<ReplicaId>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -114,6 +116,7 @@ impl Leader {
             handover: None,
             yields_at: now.plus(YIELD_AFTER_NS),
             excused_until: now,
+            failed_successor: None,
         }
     }
 

@@ -53,6 +53,8 @@ impl Replica {
                     let is_on_time =
                         missed_at.is_some_and(|at| now.since(at) < self.config.timers.heartbeat_ns);
                     (
+                        // Heartbeats don't show every obstacle, such as a log that is being repaired.
+                        leader.failed_successor != Some(*peer),
                         is_on_time,
                         is_preferred,
                         held,
@@ -149,7 +151,7 @@ impl Replica {
     /// The successor did not take over, so this leader goes on.
     pub(super) fn abandon_handover(&mut self) {
         if let Role::Leader(leader) = &mut self.role {
-            leader.handover = None;
+            leader.failed_successor = leader.handover.take().map(|handover| handover.to);
             let ballot = leader.ballot;
             self.counters.handovers_failed += 1;
             self.record_leader(ballot, Some(self.config.replica));

@@ -121,6 +121,23 @@ fn a_leader_whose_successor_takes_too_long_goes_on() {
 }
 
 #[test]
+fn after_a_handover_that_failed_another_successor_is_chosen() {
+    let (mut one, own) = followed(config(3));
+    let first = one
+        .replica
+        .successor(Time(one.now), None)
+        .expect("both suit");
+    one.step(Input::HandOver(first));
+    while one.replica.hands_over_to().is_some() {
+        one.at(one.now / MS + 30).tick();
+        one.receive(2, following(own, 1));
+        one.receive(3, following(own, 1));
+    }
+    let second = one.replica.successor(Time(one.now), None);
+    assert_eq!(second, Ok(ReplicaId(5 - first.0)));
+}
+
+#[test]
 fn a_leader_whose_successor_has_ended_goes_on_at_once() {
     let (mut one, _) = followed(config(3));
     one.step(Input::HandOver(ReplicaId(2)));

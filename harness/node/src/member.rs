@@ -8,7 +8,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use synod_engine::config::Config;
 use synod_engine::driver::Driver;
-use synod_engine::ids::Time;
+use synod_engine::ids::{ReplicaId, Time};
 use synod_engine::message::SnapshotInfo;
 use synod_engine::recovery::{Hole, Recovery};
 use synod_engine::seams::{Arrival, Network, StateMachine};
@@ -67,6 +67,8 @@ pub struct Member<N: Network, M: StateMachine> {
     scrapes: Option<Scrapes>,
     /// It was told to end while it led.
     is_retiring: bool,
+    /// The replica that it has asked to take over then. If that one fails to, one other is tried.
+    first_successor: Option<ReplicaId>,
 }
 
 /// A member that is ready for its event loop, and what its disk told.
@@ -139,6 +141,7 @@ pub fn open<N: Links, S, M: StateMachine + Send + 'static>(
             told_over_limit: (0, Time(0)),
             scrapes,
             is_retiring: false,
+            first_successor: None,
         },
         source,
         wal_event,
@@ -250,6 +253,14 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         }
         self.watch
             .end(|metric, micros| driver.note_metric(metric, micros));
+        let replica = self.driver.replica();
+        if let Some(failed) = self.first_successor.take_if(|_| replica.serves())
+            && replica
+                .successor(now, None)
+                .is_ok_and(|next| next != failed)
+        {
+            self.retire(now);
+        }
         self.leader_log.note(self.driver.replica());
         self.watch_catch_up(now);
         self.watch_snapshots(now);
@@ -283,6 +294,7 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         match self.driver.hand_over(now, None) {
             Ok(to) => {
                 tracing::info!("replica {} takes over", to.0);
+                self.first_successor = (!self.is_retiring).then_some(to);
                 self.is_retiring = true;
             }
             Err(TransferRefusal::NotLeader) => {}
