@@ -175,6 +175,12 @@ impl Replica {
         self.counters.own_stalls += 1;
         self.election.on_pause(gap_ns);
         self.persist.on_pause(gap_ns);
+        self.nonvoters.on_pause(gap_ns);
+        self.retention.on_pause(gap_ns);
+        self.tenure.on_pause(gap_ns);
+        if let Some(download) = &mut self.download {
+            download.on_pause(gap_ns);
+        }
         if let Role::Leader(leader) = &mut self.role {
             leader.on_pause(gap_ns);
             // Its disk may have been suspended with it.
@@ -195,7 +201,8 @@ impl Replica {
         if self.config.prefers(peer) {
             self.preference.forget_attempts();
         }
-        if self.config.voters.contains(peer) {
+        // A replica that is behind may fetch from a voter that it does not know as one yet.
+        if self.config.voters.contains(peer) || self.election.has_heard(peer) {
             let promised = self.acceptor.promised();
             let is_news = self.election.on_gone(now, peer, promised, &self.config);
             self.counters.peers_gone += u64::from(is_news);

@@ -29,6 +29,8 @@ pub struct Download {
     retry_at: Time,
     /// When the last part arrived, or when the download began.
     progress_at: Time,
+    /// Whether a pause of this replica has been taken off the silence since then.
+    is_excused: bool,
     transfer: TransferTime,
     /// Paused until the disk has caught up.
     paused: bool,
@@ -60,6 +62,7 @@ impl Download {
             asked: 0,
             retry_at: now,
             progress_at: now,
+            is_excused: false,
             transfer: TransferTime::default(),
             paused: false,
             has_other: false,
@@ -85,6 +88,13 @@ impl Download {
     /// How long the source has been silent while a part was expected.
     pub fn silent_ns(&self, now: Time) -> u64 {
         now.since(self.progress_at)
+    }
+
+    /// This replica has not run for so long. That is excused only once, or frequent pauses would hide that the source is silent.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        if !std::mem::replace(&mut self.is_excused, true) {
+            self.progress_at = self.progress_at.plus(gap_ns);
+        }
     }
 
     /// A peer has sent slots that were requested earlier. Parts from the same peer wait behind those.
@@ -154,7 +164,7 @@ impl Download {
 
     fn note_progress(&mut self, now: Time, part: &SnapshotPart) {
         self.transfer.note(self.silent_ns(now), part.bytes.len());
-        self.progress_at = now;
+        (self.progress_at, self.is_excused) = (now, false);
     }
 
     /// After how long a request is repeated. Once all parts have arrived, it brings none, and only keeps the source from trimming.

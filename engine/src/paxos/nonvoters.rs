@@ -18,6 +18,8 @@ pub struct NonVoters {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NonVoter {
     at: Time,
+    /// Whether a pause of this replica has been taken off the silence since then.
+    is_excused: bool,
     /// It has been sent the slot that added it.
     was_told: bool,
     disk: Progress,
@@ -47,6 +49,7 @@ impl NonVoters {
         let last = &mut self.heard[usize::from(from.0)];
         *last = Some(NonVoter {
             at: now,
+            is_excused: false,
             was_told: false,
             disk: Progress::of(heartbeat),
             writes: last.is_none_or(|last| !last.disk.stands_still(heartbeat)),
@@ -61,7 +64,19 @@ impl NonVoters {
         if let Some(heard) = &mut self.heard[usize::from(voter.0)]
             && heard.incarnation == Some(incarnation)
         {
-            heard.at = now;
+            (heard.at, heard.is_excused) = (now, false);
+        }
+    }
+
+    /// This replica has not run for so long. As with voters, each silence is excused only once.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        for heard in self
+            .heard
+            .iter_mut()
+            .flatten()
+            .filter(|heard| !heard.is_excused)
+        {
+            (heard.at, heard.is_excused) = (heard.at.plus(gap_ns), true);
         }
     }
 

@@ -68,6 +68,8 @@ struct Pin {
     slot: Slot,
     /// When it last showed progress.
     at: Time,
+    /// Whether a pause of this replica has been taken off the time since then.
+    is_excused: bool,
     since_bytes: u64,
     /// It still needs the snapshot, and not only the log after it.
     is_downloading: bool,
@@ -276,7 +278,7 @@ impl Retention {
         let (snapshot, offset) = wanted.map_or((newest, 0), |wanted| (wanted, fetch.offset));
         match self.pins.iter_mut().find(|pin| pin.peer == to) {
             Some(pin) => {
-                pin.at = now;
+                (pin.at, pin.is_excused) = (now, false);
                 pin.slot = pin.slot.max(snapshot.slot);
                 pin.is_downloading = true;
             }
@@ -284,6 +286,7 @@ impl Retention {
                 peer: to,
                 slot: snapshot.slot,
                 at: now,
+                is_excused: false,
                 since_bytes: appended_bytes,
                 is_downloading: true,
             }),
@@ -296,21 +299,28 @@ impl Retention {
         })
     }
 
-    /// A peer holds every slot up to `commit_index`. Once that is beyond the newest snapshot, nothing is retained for
-    /// it.
-    pub fn observe_peer(&mut self, now: Time, peer: ReplicaId, commit_index: Slot) {
+    /// A peer holds every slot up to `commit_index`. Once that is beyond the newest snapshot and the peer `keeps_up`, nothing is
+    /// retained for it. The snapshot alone does not tell: the peer may just have installed it, and lack all that came since.
+    pub fn observe_peer(&mut self, now: Time, peer: ReplicaId, commit_index: Slot, keeps_up: bool) {
         if self.pins.is_empty() {
             return;
         }
         let newest = self.newest().slot;
         self.pins
-            .retain(|pin| pin.peer != peer || commit_index < newest.max(pin.slot));
+            .retain(|pin| pin.peer != peer || !keeps_up || commit_index < newest.max(pin.slot));
         for pin in self.pins.iter_mut().filter(|pin| pin.peer == peer) {
             pin.is_downloading &= commit_index < pin.slot;
             if commit_index > pin.slot {
                 pin.slot = commit_index;
-                pin.at = now;
+                (pin.at, pin.is_excused) = (now, false);
             }
+        }
+    }
+
+    /// This replica has not run for so long. That is excused only once, or frequent pauses would keep the log for a peer that is gone.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        for pin in self.pins.iter_mut().filter(|pin| !pin.is_excused) {
+            (pin.at, pin.is_excused) = (pin.at.plus(gap_ns), true);
         }
     }
 

@@ -77,6 +77,14 @@ impl Tenure {
         }
     }
 
+    /// This replica has not run for so long, so the others did not wait for its disk.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        if let Some(throttle) = &mut self.throttle {
+            throttle.since = throttle.since.plus(gap_ns);
+            throttle.idle_at = throttle.idle_at.map(|at| at.plus(gap_ns));
+        }
+    }
+
     /// This replica's disk keeps up, or it is not leading.
     pub fn kept_up(&mut self) {
         self.throttle = None;
@@ -145,6 +153,15 @@ mod tests {
             tenure.has_room(Time(start + 10));
         }
         tenure.holds_others_up(Time(from + 100), 100)
+    }
+
+    #[test]
+    fn a_pause_of_the_replica_is_not_blamed_on_its_disk() {
+        let mut tenure = Tenure::default();
+        tenure.throttled(Time(0), true);
+        tenure.on_pause(1_000);
+        tenure.has_room(Time(1_001));
+        assert!(!tenure.holds_others_up(Time(1_100), 100));
     }
 
     #[test]

@@ -326,7 +326,9 @@ impl Replica {
         self.peer_commit_indexes
             .observe(now, from, commit_index, own);
         // A replica that is being added has no vote until it has fetched what follows its snapshot.
-        self.retention.observe_peer(now, from, commit_index);
+        let keeps_up = self.peer_commit_indexes.keeps_up(from);
+        self.retention
+            .observe_peer(now, from, commit_index, keeps_up);
         self.review_throttle(now, from, heartbeat);
         if !self.config.voters.contains(from) {
             self.nonvoters.on_heartbeat(now, from, heartbeat);

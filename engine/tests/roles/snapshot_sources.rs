@@ -2,6 +2,7 @@
 
 use synod_engine::ids::{Ballot, ReplicaId, Slot};
 use synod_engine::message::{HeartbeatRole, Message, SnapshotInfo, SnapshotPart};
+use synod_engine::metrics;
 use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
 
@@ -61,6 +62,30 @@ fn a_replica_without_a_vote_stays_with_a_slow_source() {
     assert_eq!(asked, [set(&[2])]);
 }
 
+/// The source has not heard this replica meanwhile, and says so.
+#[test]
+fn a_pause_of_the_replica_is_no_silence_of_its_source() {
+    let mut one = One::new(config(3));
+    while !one.replica.fetches_snapshot() {
+        one.receive(2, trimmed(90));
+        one.at(one.now / MS + 50).tick();
+    }
+    one.now += 400 * MS;
+    one.input(Input::Paused { gap_ns: 400 * MS });
+    for (peer, floor) in [(2, 90), (3, 80)] {
+        let Message::Heartbeat(mut of_peer) = trimmed(floor) else {
+            unreachable!("it is a heartbeat");
+        };
+        of_peer.heard_from = set(&[2, 3]);
+        one.input(Input::Message {
+            from: ReplicaId(peer),
+            message: Message::Heartbeat(of_peer),
+        });
+    }
+    one.tick();
+    assert_eq!(one.count(metrics::DOWNLOADS_BEGUN), 1);
+}
+
 #[test]
 fn a_source_that_has_died_is_not_waited_for_as_long_as_a_slow_one() {
     let mut one = One::new(config(3));
@@ -82,15 +107,17 @@ fn a_source_that_has_died_is_not_waited_for_as_long_as_a_slow_one() {
 
 #[test]
 fn a_source_whose_port_is_closed_is_given_up_when_its_heartbeat_is_overdue() {
-    for (is_alive, expected) in [(true, vec![set(&[2])]), (false, vec![set(&[2]), set(&[3])])] {
+    // Replica 4 was added in a slot that this one lacks.
+    for (source, is_alive) in [(2, true), (2, false), (4, false)] {
+        let expected = &[set(&[source]), set(&[3])][..2 - usize::from(is_alive)];
         let (mut one, mut asked, mut beats) = (One::new(config(3)), Vec::new(), 0);
         while beats < 4 {
             let mut sent = Vec::new();
             if is_alive || asked.is_empty() {
-                sent.extend(one.receive(2, trimmed(90)));
+                sent.extend(one.receive(source, trimmed(90)));
             }
             if !asked.is_empty() {
-                sent.extend(one.step(Input::PeerGone(ReplicaId(2))));
+                sent.extend(one.step(Input::PeerGone(ReplicaId(source))));
                 beats += 1;
             }
             sent.extend(one.receive(3, trimmed(80)));

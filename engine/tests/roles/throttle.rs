@@ -303,3 +303,13 @@ fn a_pause_of_the_leader_is_no_absence_of_a_slow_replica() {
     cluster.one.step(Input::Paused { gap_ns: 300 * MS });
     assert_eq!(cluster.run(3_000, Some(800)), 100);
 }
+
+#[test]
+fn a_pause_of_the_leader_does_not_lower_the_share_that_is_left_to_the_load() {
+    let mut cluster = Cluster::after_absence(50);
+    cluster.run(500, Some(1_000));
+    cluster.one.now += 3_000 * MS;
+    cluster.one.step(Input::Paused { gap_ns: 3_000 * MS });
+    cluster.run(500, Some(1_000));
+    assert_eq!(cluster.run(2_000, Some(1_000)), 50);
+}

@@ -206,11 +206,11 @@ fn trap_31_what_a_peer_needs_behind_its_snapshot_is_pinned_within_bounds() {
     assert_eq!(expired.counters.pins_expired, 1);
     // The floor follows it while it catches up.
     let mut followed = pinned();
-    followed.observe_peer(Time(2), PEER, Slot(10));
+    followed.observe_peer(Time(2), PEER, Slot(10), true);
     assert_eq!(floor(&mut followed, 3, 100), 11);
-    followed.observe_peer(Time(4), ReplicaId(2), Slot(99));
+    followed.observe_peer(Time(4), ReplicaId(2), Slot(99), true);
     assert_eq!(floor(&mut followed, 5, 100), 11);
-    followed.observe_peer(Time(6), PEER, Slot(15));
+    followed.observe_peer(Time(6), PEER, Slot(15), true);
     assert_eq!(floor(&mut followed, 7, 100), 13);
 }
 
@@ -226,7 +226,7 @@ fn a_peer_that_catches_up_is_given_up_by_what_it_lacks_and_not_by_what_was_writt
             retention.serve(now, PEER, &newest(), appended);
         }
         let held = Slot(slot.saturating_sub(40).min(160));
-        retention.observe_peer(now, PEER, held);
+        retention.observe_peer(now, PEER, held, true);
         let floor = retention.floor(now, &config, &RoundTrips::default(), appended);
         assert_eq!(
             floor <= held.max(Slot(10)).next(),
@@ -264,4 +264,28 @@ fn a_floor_is_reported_once_when_its_record_is_durable() {
     assert_eq!(retention.trimmed(Lsn(4)), Some(Slot(6)));
     assert_eq!(retention.trimmed(Lsn(5)), None);
     assert!(!retention.is_trimming());
+}
+
+#[test]
+fn the_log_is_kept_for_a_peer_that_has_only_just_installed_the_newest_snapshot() {
+    let mut retention = with(&[5, 9]);
+    retention.serve(Time(0), PEER, &newest(), 2_100);
+    retention.observe_peer(Time(1), PEER, Slot(9), false);
+    retention.taken(info(12, 100), &config().limits);
+    retention.observe_peer(Time(2), PEER, Slot(10), false);
+    retention.taken(info(15, 100), &config().limits);
+    assert_eq!(floor(&mut retention, 3, 100), 11);
+}
+
+#[test]
+fn one_pause_of_this_replica_is_no_silence_of_the_peer() {
+    let mut retention = with(&[5, 9]);
+    retention.serve(Time(0), PEER, &newest(), 2_100);
+    retention.taken(info(12, 100), &config().limits);
+    retention.taken(info(15, 100), &config().limits);
+    let gap_ns = PIN_TIMEOUTS * config().timers.election_timeout_ns;
+    for (pauses, expected) in [(1, 10), (2, 13)] {
+        retention.on_pause(gap_ns);
+        assert_eq!(floor(&mut retention, pauses * gap_ns, 100), expected);
+    }
 }

@@ -167,9 +167,12 @@ impl Laggard {
         })
     }
 
-    /// The leader was suspended, which is not the fault of this peer.
+    /// The leader was suspended, which is not the fault of this peer. Nor must it lower the rate that is measured.
     pub fn on_pause(&mut self, gap_ns: u64) {
         self.moved_at = self.moved_at.plus(gap_ns);
+        if let Some(period) = &mut self.period {
+            period.began = period.began.plus(gap_ns);
+        }
     }
 
     /// Whether it has stored nothing for a timeout, or has not said so.
