@@ -304,16 +304,17 @@ impl Election {
             })
     }
 
-    /// The number of other replicas that follow closely and whose disks are almost idle.
+    /// How many of these peers follow closely and have disks that are almost idle.
     pub fn count_keeping_up(
         &self,
         now: Time,
         config: &Config,
+        of: ReplicaSet,
         expected: impl Fn(ReplicaId) -> Slot,
     ) -> usize {
         self.fresh(now, config)
             .filter(|(replica, heartbeat)| {
-                config.voters.contains(*replica)
+                of.contains(*replica)
                     && heartbeat.role == HeartbeatRole::Follower
                     && keeps_up(heartbeat, config, expected(*replica))
             })

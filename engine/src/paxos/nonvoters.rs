@@ -98,13 +98,14 @@ impl NonVoters {
         (is_fresh && !config.voters.contains(replica)).then_some(heard)
     }
 
-    /// Whether a voter was still heard without its vote a moment ago. Its heartbeats count only once it has learned that it has one,
-    /// and for that it has to fetch.
-    pub fn has_new_voter(&self, now: Time, config: &Config, round_trips: &RoundTrips) -> bool {
-        config.voters.iter().any(|voter| {
+    /// The voters that were still heard without their votes a moment ago. Their heartbeats count only once they have learned that they have one,
+    /// and for that they have to fetch.
+    pub fn new_voters(&self, now: Time, config: &Config, round_trips: &RoundTrips) -> ReplicaSet {
+        let is_new = |&voter: &ReplicaId| {
             let patience_ns = round_trips.timeout_ns(voter, config) + round_trips.cold_ns(voter);
             self.heard[usize::from(voter.0)].is_some_and(|heard| now.since(heard.at) < patience_ns)
-        })
+        };
+        config.voters.iter().filter(is_new).collect()
     }
 
     /// Those that are still heard.

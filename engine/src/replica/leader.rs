@@ -428,8 +428,7 @@ impl Replica {
             self.counters.disk_stalls += 1;
             self.step_down(now, LeaderEnd::DiskStalled);
             self.election.defer_campaign(now, &self.config);
-        } else if !self.election.quorum_connected(now, &self.config)
-            && !self.nonvoters.has_new_voter(now, &self.config, round_trips)
+        } else if !self.election.quorum_connected(now, &self.config) && !self.hears_quorum_soon(now)
         {
             self.step_down(now, LeaderEnd::Disconnected);
         } else if !established
@@ -470,13 +469,6 @@ impl Replica {
         {
             leader.note_progress(now);
         }
-    }
-
-    /// Whether the others could elect a leader and choose values without this replica's disk, and are idle.
-    pub(super) fn others_keep_up(&self, now: Time) -> bool {
-        let expected = |peer| self.expected_of(peer, 1);
-        let quick = self.election.count_keeping_up(now, &self.config, expected);
-        quick >= self.config.quorums.connected()
     }
 
     /// How far a peer that keeps up is known to be, if that news takes so many `exchanges`: a round trip and a heartbeat each.

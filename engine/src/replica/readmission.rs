@@ -66,13 +66,14 @@ impl Replica {
             && incarnation != Incarnation::FOUNDING
             && incarnation != members.incarnation(replica);
         let serves = self.serves();
+        let was_counted = has_another_disk && self.election.is_heard_by(now, &self.config, replica);
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
         // That change was checked with this replica's vote. Whoever wants it asks again.
         leader
             .waiting_change
-            .take_if(|change| has_another_disk && change.replica() != replica);
+            .take_if(|change| was_counted && change.replica() != replica);
         // Never back to an earlier incarnation, whose heartbeat may arrive late: it was sent before the current one
         // asked, and so without the slot that readmitted the current one.
         let news = has_another_disk && held >= members.since(replica);

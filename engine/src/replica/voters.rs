@@ -7,6 +7,7 @@ use crate::output::{LeaderEnd, Output};
 use crate::quorum::Quorums;
 use crate::wire::client::VoterRequest;
 
+use super::lag::FETCH_EXCHANGES;
 use super::{Replica, Role};
 
 /// Why the voters cannot be changed, or not now.
@@ -139,8 +140,7 @@ impl Replica {
             return Err(VoterRefusal::HasVoted(replica));
         }
         let slots = self.slots.commit_index().0.saturating_sub(heard.held.0);
-        // It hears of slots and asks for them, and then it is heard to have them until it has the next ones.
-        let expected = self.expected_of(replica, 3);
+        let expected = self.expected_of(replica, FETCH_EXCHANGES);
         if expected.0.saturating_sub(heard.held.0) > config.limits.window_slots_max {
             return Err(VoterRefusal::Behind { replica, slots });
         }
@@ -324,6 +324,16 @@ impl Replica {
             let (from, through) = (held.next(), self.slots.commit_index());
             self.on_fetch(now, peer, Fetch { from, through }, out);
         }
+    }
+
+    /// Whether this leader hears a quorum, or will as soon as the replicas that it has added have learned of their votes.
+    pub(super) fn hears_quorum_soon(&self, now: Time) -> bool {
+        let (config, election) = (&self.config, &self.election);
+        let new = self
+            .nonvoters
+            .new_voters(now, config, &election.round_trips);
+        let others = new.iter().fold(config.voters, ReplicaSet::without);
+        election.count_connected(now, config, others) + new.len() >= config.quorums.connected()
     }
 
     /// A replica that was added votes as soon as it holds the slot that added it. It records that as the promise of a

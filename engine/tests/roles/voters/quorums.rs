@@ -89,4 +89,19 @@ fn a_leader_stays_while_it_hears_the_replica_that_it_has_added_and_needs() {
         one.tick();
         assert!(one.replica.leads(), "at {ms} ms");
     }
+    one.at(1_900).input(Input::Paused { gap_ns: 330 * MS });
+    one.tick();
+    assert!(one.replica.leads(), "after a pause of its own");
+}
+
+#[test]
+fn it_does_not_stay_if_the_two_of_them_are_no_quorum() {
+    let (mut one, ballot) = with_a_fourth();
+    change(&mut one, VoterRequest::Add(FOUR));
+    one.receive(2, accepted(ballot, 2));
+    for _ in 0..12 {
+        one.at(one.now / MS + 30).receive(4, joining(1));
+        one.tick();
+    }
+    assert!(!one.replica.leads());
 }

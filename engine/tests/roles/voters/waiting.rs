@@ -82,3 +82,24 @@ fn a_change_that_still_waits_is_given_up_when_a_replica_that_it_needs_has_ended(
         assert!(!one.replica.is_changing_voters(), "{asked:?}");
     }
 }
+
+/// It sends such heartbeats all the time, and the change was checked without it.
+#[test]
+fn a_voter_that_has_long_been_without_its_disk_keeps_no_change_from_being_made() {
+    let (mut one, ballot) = with_a_fourth();
+    one.receive(2, joining(1));
+    one.receive(3, accepted(ballot, 2));
+    one.now += one.config.timers.election_timeout_ns;
+    one.input(Input::Message {
+        from: ReplicaId(3),
+        message: heartbeat(ballot, HeartbeatRole::Follower, 2),
+    });
+    one.receive(4, joining(2));
+    one.step(Input::Entry(request(9).into()));
+    change(&mut one, VoterRequest::Add(FOUR));
+    let incarnation = Incarnation(78);
+    let role = HeartbeatRole::Readmitting { incarnation };
+    one.receive(2, heartbeat(Ballot::ZERO, role, 0));
+    let sent = one.receive(3, accepted(ballot, 3));
+    assert_eq!(sent[0].message, accept(ballot, 4, 3, add(4).encode()));
+}

@@ -51,7 +51,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/paxos/election/disks.rs",
-            "«after.stored == before.stored»",
+            "«later.stored == self.stored»",
             "false",
         )],
     ),

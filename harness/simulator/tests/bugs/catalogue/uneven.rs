@@ -74,7 +74,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/replica/voters.rs",
-            "self.expected_of(replica, «3»)",
+            "self.expected_of(replica, «FETCH_EXCHANGES»)",
             "0",
         )],
     ),
