@@ -43,6 +43,7 @@ mod publish;
 mod readers;
 mod readmission;
 mod report;
+mod restored;
 mod slow_links;
 mod slowdown;
 mod snapshots;

@@ -25,7 +25,7 @@ use crate::budget::MemoryBudget;
 use crate::catch_up_watch::CatchUpWatch;
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
-use crate::directory::{check_values, not_opened};
+use crate::directory::{check_values, expect_no_backup, not_opened};
 use crate::event_loop::{Node, Opened, RETIRE_MIN};
 use crate::exposition::{self, Scrapes};
 use crate::late_notice::LateNotice;
@@ -173,6 +173,7 @@ fn read_disk<M: StateMachine>(
     for note in snapshots.operator_log().take() {
         tracing::warn!("{note}");
     }
+    let lacks_snapshot = restored.is_none() && snapshots.has_refused();
     let mut engine = Config {
         value_bytes_max,
         block_bytes: synod_storage::format::PAGE as u64,
@@ -205,6 +206,9 @@ fn read_disk<M: StateMachine>(
             }),
         })
         .map_err(usage)?;
+    if lacks_snapshot {
+        expect_no_backup(config, &report.on_disk)?;
+    }
     tracing::info!(
         "replayed {} records, {} bytes of WAL, {} segments passed over; the disk was read within {:.2} s",
         report.records,
