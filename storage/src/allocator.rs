@@ -142,6 +142,8 @@ pub struct SegmentAllocator<D: Disk> {
     /// Whether the event loop uses the same real disk, which is then left idle from time to time. Without a background
     /// thread there is nothing to make room for, and a simulation has no clock.
     pub throttled: bool,
+    /// The last attempt to prepare a segment found no room, and none was freed since.
+    pub lacked_room: bool,
     /// They tell of a job that can't be put off and is being repeated, since that has no outcome until it succeeds.
     pub retries: Retries,
     pub log: OperatorLog,
@@ -149,6 +151,10 @@ pub struct SegmentAllocator<D: Disk> {
 
 impl<D: Disk> SegmentAllocator<D> {
     pub fn run(&mut self, job: Job) -> Outcome<D::File> {
+        // The rest comes before the next attempt, because the log keeps its reserve only once it has heard of the failure.
+        if std::mem::take(&mut self.lacked_room) && matches!(job, Job::Prepare) {
+            self.rest();
+        }
         match job {
             Job::Renew(sequence) => {
                 match self.until_it_passes(job, |allocator| allocator.renew(sequence)) {
@@ -160,7 +166,7 @@ impl<D: Disk> SegmentAllocator<D> {
                 Ok(prepared) => Outcome::Prepared(prepared),
                 Err(PrepareError::Failed(error)) => Outcome::Failed(self.told(job, &error)),
                 Err(PrepareError::NoRoom(error)) => {
-                    self.rest();
+                    self.lacked_room = true;
                     Outcome::NoRoom {
                         what: self.told(job, &error),
                         full: is_full(&error),

@@ -80,6 +80,7 @@ fn found<D: Disk>(
         ready_files_max: 0,
         hints: Hints::default(),
         throttled: false,
+        lacked_room: false,
         retries: Retries::default(),
         log: OperatorLog::default(),
     };

@@ -106,6 +106,7 @@ impl<D: Disk> Segments<D> {
             ready_files_max: options.segments_recycled_max,
             hints: hints.clone(),
             throttled: signal.is_some(),
+            lacked_room: false,
             retries: retries.clone(),
             log: log.clone(),
         };

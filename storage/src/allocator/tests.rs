@@ -19,6 +19,7 @@ fn allocator<D: Disk>(disk: D) -> SegmentAllocator<D> {
         ready_files_max: 1,
         hints: Hints::default(),
         throttled: false,
+        lacked_room: false,
         retries: Retries::default(),
         log: OperatorLog::default(),
     }
