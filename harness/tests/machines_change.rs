@@ -215,11 +215,13 @@ fn a_new_host_gets_the_list_of_revoked_keys() {
     lab.write(&["a"]);
     lab.done(&["up"]);
     let (path, line) = (lab.directory.path(), "ab".repeat(32));
-    std::fs::write(path.join("lab.state/certificates/revoked.txt"), &line).expect("written");
+    let own = path.join("lab.state/certificates/revoked.txt");
+    std::fs::write(&own, &line).expect("written");
     lab.write(&["a", "b"]);
     lab.done(&["add", "b"]);
     let listed = std::fs::read_to_string(path.join("b/synod-lab/revoked.txt"));
     assert_eq!(listed.expect("it was copied"), line);
+    std::fs::remove_file(own).expect("`down` leaves what it has not made");
     lab.done(&["down"]);
     assert!(!lab.has_files("b"));
 }

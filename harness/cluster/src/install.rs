@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use synod_node::certificates::Certificates;
+use synod_node::certificates::{Certificates, REVOKED};
 use synod_node::client_file::ClientFile;
 use synod_node::replica_file::{
     LimitsTable, MetricsTable, ReplicaFile, StorageTable, TimersTable, TransportTable,
@@ -44,6 +44,12 @@ impl Installation {
     pub async fn make(self) -> anyhow::Result<()> {
         let purpose = purpose_of_cluster(&self.started.cluster);
         self.folder.make(&purpose).await?;
+        // A host that has a replica already keeps its own list, which may be longer.
+        let revoked = self.certificates.join(REVOKED);
+        if !matches!(revoked.try_exists(), Ok(false)) {
+            let copy = self.folder.file(REVOKED);
+            self.folder.host.put(&revoked, &copy, "600").await?;
+        }
         self.add().await
     }
 

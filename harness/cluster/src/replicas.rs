@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::Context;
 use synod_engine::ids::ReplicaId;
-use synod_node::certificates::REVOKED;
 use synod_process::failure::describe;
 use synod_process::log::note;
 use synod_process::usage::Usage;
@@ -95,16 +94,13 @@ pub(crate) async fn remaining(
     Ok(placed)
 }
 
-/// Copies to a host's folder the authority's certificate, the list of revoked keys if there is one, and the PEM files of `names`.
+/// Copies PEM files to a host's folder: the authority's, and those of `names`.
 pub async fn copy_certificates(
     folder: &Folder,
     from: &Path,
     names: &[String],
 ) -> anyhow::Result<()> {
     let mut files = vec!["ca.pem".to_owned()];
-    if !matches!(from.join(REVOKED).try_exists(), Ok(false)) {
-        files.push(REVOKED.to_owned());
-    }
     for name in names {
         files.extend([format!("{name}.pem"), format!("{name}.key")]);
     }
