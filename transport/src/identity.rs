@@ -171,6 +171,14 @@ impl Identity {
         Fingerprint::of(&self.inner.chain[0])
     }
 
+    /// Whether both were loaded from files with the same contents.
+    pub fn is_same_as(&self, other: &Identity) -> bool {
+        let (own, others) = (&self.inner, &other.inner);
+        own.chain == others.chain
+            && own.roots.roots == others.roots.roots
+            && self.revoked == other.revoked
+    }
+
     /// The revoked certificates.
     pub fn revoked(&self) -> Arc<Revoked> {
         Arc::clone(&self.revoked)

@@ -58,10 +58,8 @@ impl Watch {
     fn new(certificates: Certificates, renewal: Renewal) -> Watch {
         let stamps = stamps(&certificates);
         // The files may have been replaced since the process read them.
-        let are_in_use =
-            (certificates.load().ok().zip(renewal.identity())).is_some_and(|(now, then)| {
-                now.fingerprint() == then.fingerprint() && now.revoked() == then.revoked()
-            });
+        let both = certificates.load().ok().zip(renewal.identity());
+        let are_in_use = both.is_some_and(|(read, in_use)| read.is_same_as(&in_use));
         Watch {
             certificates,
             renewal,
