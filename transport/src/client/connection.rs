@@ -188,19 +188,25 @@ impl Dialler {
     /// Makes one attempt. If it fails, the next one goes to the other address, if there is one.
     async fn dial(&mut self) -> Result<Calling, HandshakeError> {
         let dialled = self.dial_each().await;
-        match dialled {
+        match &dialled {
             Ok(_) => self.failing_since = None,
-            Err(_) => self.change_address(),
+            Err(error) => self.change_address(error.is_lasting()),
         }
         dialled
     }
 
-    fn change_address(&mut self) {
+    /// After a refusal that `lasts`, there is nothing to wait for at this address.
+    fn change_address(&mut self, lasts: bool) {
+        let failed_at = self.lookup.address();
+        self.clients
+            .lock()
+            .replica(self.replica)
+            .note_failed_at(failed_at);
         let since = *self.failing_since.get_or_insert_with(Instant::now);
         let next = match &self.listed {
             None => self.clients.learned_address(self.replica),
             Some(listed) if listed != self.lookup.address() => Some(listed.clone()),
-            Some(_) if since.elapsed() < MOVED_AFTER => None,
+            Some(_) if !lasts && since.elapsed() < MOVED_AFTER => None,
             Some(_) => self.orders.siblings.other_address(self.replica),
         };
         match next.and_then(|next| self.lookup.moved_to(next)) {

@@ -41,6 +41,8 @@ pub struct ReplicaState {
     /// Why the last connection attempt failed.
     pub failure: Option<String>,
     lasting: bool,
+    /// The addresses of the last two attempts that failed.
+    failed_at: [Option<Address>; 2],
     /// The number of consecutive attempts refused for lack of a place.
     crowded: u32,
     /// Its port refuses packets, so that its process has probably ended, whatever QUIC still knows of the connection.
@@ -146,6 +148,17 @@ impl ReplicaState {
     /// that has just disconnected may still be counted.
     pub fn refuses(&self) -> bool {
         self.failure.is_some() && (self.lasting || self.crowded >= CROWDED_LOOKS)
+    }
+
+    /// Whether the refusal may be that of another process, because the replica is said to be at an address that was not tried yet.
+    pub fn may_be_elsewhere(&self) -> bool {
+        self.lasting && self.named.is_some() && !self.failed_at.contains(&self.named)
+    }
+
+    pub fn note_failed_at(&mut self, address: &Address) {
+        if self.failed_at[0].as_ref() != Some(address) {
+            self.failed_at[1] = self.failed_at[0].replace(address.clone());
+        }
     }
 
     /// Whether it has refused, for a reason that lasts until a configuration changes.

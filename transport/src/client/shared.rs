@@ -450,7 +450,8 @@ impl Core {
     pub fn is_refused(&mut self, at: usize) -> bool {
         let leader = self.member(at).session.leader();
         let mut configured = self.replicas.iter().filter(|state| state.configured);
-        let by_leader = leader.is_some_and(|leader| self.replicas[usize::from(leader.0)].refuses());
+        let leader = leader.map(|leader| &self.replicas[usize::from(leader.0)]);
+        let by_leader = leader.is_some_and(|leader| leader.refuses() && !leader.may_be_elsewhere());
         by_leader || configured.all(ReplicaState::refuses)
     }
 

@@ -74,3 +74,20 @@ async fn a_leader_that_was_added_with_another_family_of_addresses_is_reached() {
     let client = guard("the leader is found", Client::connect(config)).await;
     assert_eq!(client.expect("a session").leader(), Some(ReplicaId(2)));
 }
+
+/// As when a machine or the address of a container is used again.
+#[tokio::test]
+async fn a_leader_is_found_although_another_replica_answers_at_its_listed_address() {
+    let cluster = Cluster::new(3);
+    let addresses = vec![(ReplicaId(2), cluster.address(2).to_string())];
+    let named = ServerMessage::Addresses(addresses).encode();
+    let follower = Echo::spawn(cluster.start(1), [named, leader(2, 2)].concat().into());
+    follower.follows.store(true, Relaxed);
+    Echo::spawn(cluster.start(2), leader(2, 2));
+    let _other = cluster.start(3);
+    let mut config = cluster.client(1);
+    config.replicas.truncate(2);
+    config.replicas[1].1 = cluster.address(3).into();
+    let client = guard("the leader is found", Client::connect(config)).await;
+    assert_eq!(client.expect("a session").leader(), Some(ReplicaId(2)));
+}
