@@ -21,7 +21,15 @@ pub fn interval(handshake_max: Duration) -> Duration {
     handshake_max / 2
 }
 
-/// The same after a start. A peer that has not noticed the restart calls within about this time, and any other one much later.
+/// How long until the name of a peer that is expected to call is looked up again. Without an address, it can't be invited.
+pub fn until_next_lookup(was_found: bool) -> Duration {
+    match was_found {
+        true => Duration::from_secs(10),
+        false => Duration::from_millis(500),
+    }
+}
+
+/// The same as [`interval`] after a start. A peer that has not noticed the restart calls within about this time, and any other one much later.
 pub fn first_delay(handshake_max: Duration) -> Duration {
     handshake_max / 32
 }

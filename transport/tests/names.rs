@@ -97,3 +97,20 @@ async fn a_peer_that_comes_back_under_another_address_is_found() {
     .await;
     drop(client);
 }
+
+/// Replica 2 is the one that dials. If it has an old address, only an invitation helps.
+#[tokio::test]
+async fn a_peer_that_has_to_be_invited_is_looked_up_again_soon_after_a_failure() {
+    let (cluster, hosts) = (Cluster::new(2), Hosts::default());
+    let asked = Arc::new(Mutex::new(0));
+    let mut config = by_name(&cluster, &hosts);
+    let noted = Arc::clone(&asked);
+    config.resolver = Resolver::new(move |_, _| {
+        *noted.lock().expect("a cell") += 1;
+        Err(io::Error::other("no such name"))
+    });
+    config.founders = 1;
+    let (_one, _inbox) = start(config).expect("it starts all the same");
+    // Ten seconds between them would be more than this waits.
+    until("it has asked again", || *asked.lock().expect("a cell") >= 8).await;
+}

@@ -17,6 +17,7 @@ use super::renewals::Renewals;
 use super::socket::{DatagramSocket, EVENTS, Woken};
 use crate::counters::Counters;
 use crate::handshake::{HandshakeError, Local};
+use crate::invitation;
 use crate::lookup::{Family, Lookup};
 use crate::metrics;
 use crate::path::route_to;
@@ -32,8 +33,6 @@ const TURN_BYTES_MAX: usize = 4 * 1024 * 1024;
 const BLOCKED_WAIT: Duration = Duration::from_millis(1);
 /// The interval between looks at a lookup that is under way.
 const LOOKUP_EVERY: Duration = Duration::from_millis(10);
-/// The interval between lookups of the peers that initiate their connections to this replica.
-const EXPECT_AGAIN: Duration = Duration::from_secs(10);
 
 /// Sends frames to peers and clients over QUIC, without any task or thread. The loop that owns it calls
 /// [`DirectNetwork::sleep`], and then [`DirectNetwork::receive`] and [`DirectNetwork::drain`]. All connections are
@@ -263,9 +262,9 @@ impl DirectNetwork {
             if is_due {
                 next = Some(now + LOOKUP_EVERY);
                 if let Some(answer) = named.lookup.poll() {
+                    named.expect_at = now + invitation::until_next_lookup(answer.is_ok());
                     let answer = answer.map_err(HandshakeError::Lookup);
                     self.endpoint.resolved(named.peer, answer);
-                    named.expect_at = now + EXPECT_AGAIN;
                 }
             }
             self.look_up_at = earliest(&[self.look_up_at, next]);

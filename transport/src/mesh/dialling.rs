@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quinn::Connection;
 use synod_engine::ids::ReplicaId;
@@ -17,8 +17,6 @@ use crate::{invitation, rate_limited_log};
 /// The interval between attempts to reach one peer that does not answer. On a path for which the timers are suitable,
 /// the first attempt is answered before the second.
 const CALLS_AT_A_TIME: u32 = 5;
-/// The interval between lookups of the peers that initiate their connections to this replica.
-const EXPECT_AGAIN: Duration = Duration::from_secs(10);
 
 impl Mesh {
     /// Maintains the link to a peer to which this replica initiates the connection. One that is not listed has no `lookup`.
@@ -73,12 +71,13 @@ impl Mesh {
         let link = self.link(peer).expect("every peer has a link");
         let mut expected_from = Vec::new();
         loop {
-            if let Ok(addresses) = lookup.addresses().await {
+            let answer = lookup.addresses().await;
+            let next_at = Instant::now() + invitation::until_next_lookup(answer.is_ok());
+            if let Ok(addresses) = answer {
                 self.limiter.expect_addresses(peer, &addresses);
                 expected_from = addresses;
             }
-            let looked_up_at = Instant::now();
-            while looked_up_at.elapsed() < EXPECT_AGAIN {
+            while Instant::now() < next_at {
                 tokio::time::sleep(invitation::interval(self.local.timeout)).await;
                 if let Some(address) = expected_from.first().copied().filter(|_| !link.is_up()) {
                     expected_from.rotate_left(1);
