@@ -52,7 +52,11 @@ impl RoundTrip {
         if !self.is_measured {
             // The guess is rarely too short, so the delay may be believed as far as that remains.
             let first = latest.saturating_sub(delay).max(self.min.min(latest));
-            *self = RoundTrip::guessed(first);
+            let usual = first.min(CREDIBLE_TIMES * self.usual + GRANULARITY_NS);
+            *self = RoundTrip {
+                usual,
+                ..RoundTrip::guessed(first)
+            };
             (self.is_measured, self.period_began) = (true, now);
             return;
         }
@@ -117,6 +121,13 @@ impl RoundTrip {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pause_within_the_first_measurement_hardly_moves_the_usual_round_trip() {
+        let mut estimate = RoundTrip::guessed(1_000_000);
+        estimate.measure(Time(0), 2_000_000_000, 0);
+        assert_eq!(estimate.usual(), 9_000_000);
+    }
 
     #[test]
     fn a_delay_is_subtracted_but_never_below_the_shortest_round_trip() {
