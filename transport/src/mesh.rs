@@ -32,7 +32,7 @@ use crate::link::{Link, links};
 use crate::link_report::LinkReport;
 use crate::metrics;
 use crate::path::route_to;
-use crate::paths::Paths;
+use crate::paths::{Party, Paths};
 use crate::rate_limited_log::{self, RateLimitedLog};
 use crate::renewal::{Renewable, expect_unrevoked};
 use crate::socket::GsoSocket;
@@ -242,7 +242,7 @@ impl Mesh {
     /// Quinn can't change these settings when a certificate shows who is calling. So a peer that is not listed has them too, the first time.
     fn for_client(&self, address: SocketAddr) -> Arc<quinn::ServerConfig> {
         let mut paths = self.paths.lock().expect("no holder of paths panics");
-        let discovery = paths.discovery(Instant::now(), address, |_| None);
+        let discovery = paths.discovery(Instant::now(), address, Party::Other, |_| None);
         let transport = endpoint::caller_transport(discovery, self.gateway.clients());
         let credentials = self.credentials.lock();
         let mut accepting = credentials

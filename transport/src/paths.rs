@@ -125,6 +125,13 @@ struct Found {
     until: Instant,
 }
 
+/// Who is at the other end of a new connection, as far as its address tells.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Party {
+    Peer,
+    Other,
+}
+
 impl Paths {
     pub fn new(
         mtu_max: u16,
@@ -141,12 +148,14 @@ impl Paths {
         }
     }
 
-    /// What a new connection to or from `address` should try. `current` returns the largest size that the present
+    /// What a new connection to or from `address` should try. A link between replicas is not charged to the budget: it keeps its size for long,
+    /// and often begins just when a crowd of clients has used that up. `current` returns the largest size that the present
     /// connections with the same host have found, and is only asked if nothing else is known.
     pub fn discovery(
         &mut self,
         now: Instant,
         address: SocketAddr,
+        party: Party,
         current: impl FnOnce(IpAddr) -> Option<u16>,
     ) -> Discovery {
         let host = address.ip().to_canonical();
@@ -167,7 +176,8 @@ impl Paths {
             _ if is_usual => Discovery::confirm(mtu_max),
             _ => Discovery::search(mtu_max),
         };
-        if wanted.mtu_max <= ETHERNET_MTU || self.spend(now, wanted.bytes()) {
+        if wanted.mtu_max <= ETHERNET_MTU || party == Party::Peer || self.spend(now, wanted.bytes())
+        {
             return wanted;
         }
         self.spared.add(1);
@@ -238,11 +248,13 @@ mod tests {
     fn what_the_first_hop_settles_is_not_searched() {
         let now = Instant::now();
         let mut paths = Paths::new(65_000, Arc::default(), local);
-        let found = paths.discovery(now, host(1), |_| panic!("nothing else is asked"));
+        let found = paths.discovery(now, host(1), Party::Other, |_| {
+            panic!("nothing else is asked")
+        });
         assert_eq!((found.mtu_first, found.mtu_max), (65_000, 65_000));
         let mut narrow = Paths::new(1_452, Arc::default(), jumbo);
         assert_eq!(
-            narrow.discovery(now, host(1), |_| None),
+            narrow.discovery(now, host(1), Party::Other, |_| None),
             Discovery::confirm(1_452)
         );
     }
@@ -253,31 +265,31 @@ mod tests {
         let mut paths = Paths::new(65_000, Arc::default(), jumbo);
         let unknown = |_| None;
         assert_eq!(
-            paths.discovery(now, host(1), unknown),
+            paths.discovery(now, host(1), Party::Other, unknown),
             Discovery::search(8_972)
         );
         assert_eq!(
-            paths.discovery(now, host(1), |_| Some(1_420)),
+            paths.discovery(now, host(1), Party::Other, |_| Some(1_420)),
             Discovery::confirm(1_420)
         );
         assert_eq!(
-            paths.discovery(now, host(1), unknown),
+            paths.discovery(now, host(1), Party::Other, unknown),
             Discovery::confirm(1_420)
         );
         assert_eq!(
-            paths.discovery(now, host(2), unknown),
+            paths.discovery(now, host(2), Party::Other, unknown),
             Discovery::search(8_972)
         );
         // A path that became narrow, and one that may have become wide, are searched again.
         paths.learn(now, host(1).ip(), MTU_MIN);
         assert_eq!(
-            paths.discovery(now, host(1), unknown),
+            paths.discovery(now, host(1), Party::Other, unknown),
             Discovery::search(8_972)
         );
         paths.learn(now, host(1).ip(), 1_420);
         let later = now + FOUND_LIFE;
         assert_eq!(
-            paths.discovery(later, host(1), unknown),
+            paths.discovery(later, host(1), Party::Other, unknown),
             Discovery::search(8_972)
         );
     }
@@ -287,7 +299,8 @@ mod tests {
         let now = Instant::now();
         let mut paths = Paths::new(65_000, Arc::default(), jumbo);
         let mut spent = |at: Instant| {
-            let all = (0..1_000).map(|_| paths.discovery(at, host(1), |_| Some(8_972)));
+            let all =
+                (0..1_000).map(|_| paths.discovery(at, host(1), Party::Other, |_| Some(8_972)));
             all.filter(|each| each.mtu_max > ETHERNET_MTU)
                 .map(|each| each.bytes())
                 .sum::<u64>()
@@ -297,5 +310,17 @@ mod tests {
         assert_eq!(spent(now), 0);
         let second = spent(now + Duration::from_secs(1));
         assert!(second <= PROBE_BYTES_PER_S && second > PROBE_BYTES_PER_S / 2);
+    }
+
+    #[test]
+    fn a_crowd_does_not_keep_a_link_from_large_packets() {
+        let (now, mut paths) = (Instant::now(), Paths::new(65_000, Arc::default(), jumbo));
+        let mut tried = |party| {
+            paths
+                .discovery(now, host(1), party, |_| Some(8_972))
+                .mtu_max
+        };
+        while tried(Party::Other) > ETHERNET_MTU {}
+        assert_eq!(tried(Party::Peer), 8_972);
     }
 }

@@ -25,7 +25,7 @@ use crate::endpoint;
 use crate::handshake::HandshakeError;
 use crate::identity::replica_name;
 use crate::limits::FRAGMENTS_FROM_BYTES_PER_S;
-use crate::paths::{PACKET_BYTES_MAX, Paths};
+use crate::paths::{PACKET_BYTES_MAX, Party, Paths};
 use crate::seeded::Seed;
 use crate::train_limits::TrainLimits;
 
@@ -203,7 +203,9 @@ impl Lines {
     pub fn call(&mut self, call: Call, socket: usize) {
         let (to, now) = (&call.to, self.now);
         let name = replica_name(to.local.cluster, to.replica);
-        let discovery = self.paths.discovery(now, to.address, |_| None);
+        let discovery = self
+            .paths
+            .discovery(now, to.address, Party::Other, |_| None);
         let others = self.calls_to.entry(to.replica).or_default();
         let is_one_of_few =
             *others < FRAGMENTING_CLIENTS_MAX && self.train_limits.to(to.address) > 1;

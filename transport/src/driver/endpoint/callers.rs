@@ -18,7 +18,7 @@ use crate::handshake::{HANDSHAKE_MS, HandshakeError};
 use crate::handshake_limiter::{HandshakePermit, HandshakeRequest, Verdict};
 use crate::identity::replica_name;
 use crate::invitation;
-use crate::paths::{Discovery, FRAGMENTS_MAX};
+use crate::paths::{Discovery, FRAGMENTS_MAX, Party};
 use crate::rate_limited_log;
 
 /// The number of refusals per turn. A handshake takes about a millisecond of the thread that also runs the engine, and a
@@ -216,7 +216,11 @@ impl Endpoint {
 
     fn accept(&mut self, incoming: Incoming, permit: HandshakePermit) {
         let (address, mut response) = (incoming.remote_address(), Vec::new());
-        let discovery = self.discovery(address);
+        let party = match self.limiter.is_peer_address(address) {
+            true => Party::Peer,
+            false => Party::Other,
+        };
+        let discovery = self.discovery(address, party);
         // The address does not tell who calls: a replica that was added later is not listed.
         let fragmentation = self.fragmentation(discovery);
         let (transport, settings) = endpoint::for_caller(discovery, self.clients.len());
@@ -254,9 +258,9 @@ impl Endpoint {
     }
 
     /// Which packet sizes a new connection tries.
-    fn discovery(&mut self, address: SocketAddr) -> Discovery {
+    fn discovery(&mut self, address: SocketAddr, party: Party) -> Discovery {
         let connections = &self.connections;
-        self.paths.discovery(self.now, address, |host| {
+        self.paths.discovery(self.now, address, party, |host| {
             let all = connections.iter().map(|(_, each)| each);
             let of_host = all.filter(|each| each.quic.remote_address().ip().to_canonical() == host);
             of_host.filter_map(|each| each.quic.found_mtu()).max()
@@ -350,7 +354,7 @@ impl Endpoint {
             address => address,
         };
         let name = replica_name(self.local.cluster, peer);
-        let discovery = self.discovery(address);
+        let discovery = self.discovery(address, Party::Peer);
         let fragmentation = self.fragmentation(discovery);
         let (transport, settings) = endpoint::for_link(discovery);
         let mut dialling = self.dialling.clone();
