@@ -326,7 +326,8 @@ impl Replica {
         self.peer_commit_indexes
             .observe(now, from, commit_index, own);
         // A replica that is being added has no vote until it has fetched what follows its snapshot.
-        let keeps_up = self.peer_commit_indexes.keeps_up(from);
+        let keeps_up =
+            self.peer_commit_indexes.keeps_up(from) || !self.is_long_to_fetch(commit_index, own);
         self.retention
             .observe_peer(now, from, commit_index, keeps_up);
         self.review_throttle(now, from, heartbeat);

@@ -53,9 +53,9 @@ impl Replica {
                     let is_on_time =
                         missed_at.is_some_and(|at| now.since(at) < self.config.timers.heartbeat_ns);
                     (
+                        is_on_time,
                         // Heartbeats don't show every obstacle, such as a log that is being repaired.
                         leader.failed_successor != Some(*peer),
-                        is_on_time,
                         is_preferred,
                         held,
                         Reverse(leader.latency_ns(*peer)),

@@ -135,6 +135,10 @@ fn after_a_handover_that_failed_another_successor_is_chosen() {
     }
     let second = one.replica.successor(Time(one.now), None);
     assert_eq!(second, Ok(ReplicaId(5 - first.0)));
+    // It is still better than one that has fallen silent.
+    one.at(one.now / MS + 150)
+        .receive(first.0, following(own, 1));
+    assert_eq!(one.replica.successor(Time(one.now), None), Ok(first));
 }
 
 #[test]
