@@ -40,7 +40,8 @@ pub enum RecoveryError {
     /// Slots are missing and there is no peer to fetch them from.
     #[error(
         "the WAL begins at {floor}, but the newest intact snapshot ends at {covers}, and a cluster of one replica has \
-         nobody to fetch what lies between from: restore the data directory from a copy"
+         nobody to fetch what lies between from: keep this directory, and if a snapshot was refused, correct what its warning \
+         names; otherwise begin a new cluster from a backup"
     )]
     Trimmed {
         /// The first slot in the WAL.

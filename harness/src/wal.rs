@@ -207,6 +207,12 @@ fn snapshot_problems(report: &ScanReport, directory: &Path) -> anyhow::Result<Ve
             "{directory}: the log begins at slot {first}, and no snapshot has what came before"
         ));
     }
+    if report.identity.is_restored && covered == 0 {
+        let directory = directory.display();
+        problems.push(format!(
+            "{directory}: began with a backup, and has no snapshot that can be used"
+        ));
+    }
     Ok(problems)
 }
 

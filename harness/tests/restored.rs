@@ -21,13 +21,21 @@ fn it_does_not_begin_empty_if_its_snapshot_is_of_no_use() {
     let snapshot = snapshot.expect("it was restored");
     let intact = std::fs::read(&snapshot).expect("a file");
     std::fs::write(&snapshot, &intact[..intact.len() / 2]).expect("written");
-    let refused = run(&["replica", "--config", config]);
-    assert_eq!(refused.code, Some(2), "{}", refused.stderr);
-    assert!(
-        refused.stderr.contains("was restored here"),
-        "{}",
-        refused.stderr
-    );
+    let expect_refusal = || {
+        let refused = run(&["replica", "--config", config]);
+        assert_eq!(refused.code, Some(2), "{}", refused.stderr);
+        assert!(
+            refused.stderr.contains("was restored here"),
+            "{}",
+            refused.stderr
+        );
+    };
+    expect_refusal();
+    std::fs::remove_file(&snapshot).expect("it is there");
+    expect_refusal();
+    let data = others.data(1);
+    let verified = run(&["wal", "verify", data.to_str().expect("utf-8")]);
+    assert_eq!(verified.code, Some(1), "{}", verified.stdout);
 
     std::fs::write(&snapshot, intact).expect("written");
     let _restored = others.start(1, false);

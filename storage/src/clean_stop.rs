@@ -99,6 +99,7 @@ mod tests {
             segment_bytes: 1 << 20,
             machine: MachineName::NONE,
             founders: 0,
+            is_restored: false,
         };
         assert_eq!(read(&disk, &identity).unwrap(), None);
         write(&disk, &identity, Lsn(7)).unwrap();

@@ -61,6 +61,11 @@ impl DataDirectory {
         self.identity.segment_bytes
     }
 
+    /// Whether the directory began with the snapshot of a backup.
+    pub fn is_restored(&self) -> bool {
+        self.identity.is_restored
+    }
+
     /// Opens the snapshots, which raise the same event as the WAL.
     pub fn open_snapshots(&self) -> Result<FileSnapshots, OpenError> {
         let syncs = self.config.durability == Durability::Sync;

@@ -16,9 +16,11 @@ use crate::operator_log::OperatorLog;
 use crate::retries::Retries;
 use crate::snapshot;
 
+type WriteBackup<'a, D> = Box<dyn FnOnce(&D) -> Result<(), OpenError> + 'a>;
+
 /// Initialises an empty directory for a founding member. Fails if the directory contains parts of a WAL.
 pub fn initialise<D: Disk>(disk: &D, options: &Options) -> Result<(), OpenError> {
-    found(disk, options, Incarnation::FOUNDING, |_| Ok(()))
+    found(disk, options, Incarnation::FOUNDING, None)
 }
 
 /// The same for the founding member of a cluster that begins with the state of a snapshot, which `write` puts there.
@@ -27,7 +29,7 @@ pub fn initialise_restored<D: Disk>(
     options: &Options,
     write: impl FnOnce(&D) -> Result<(), OpenError>,
 ) -> Result<(), OpenError> {
-    found(disk, options, Incarnation::FOUNDING, write)
+    found(disk, options, Incarnation::FOUNDING, Some(Box::new(write)))
 }
 
 /// Initialises an empty directory for a replica that has lost its disk. The incarnation records this permanently:
@@ -43,16 +45,16 @@ pub fn initialise_readmitted<D: Disk>(
         incarnation != Incarnation::FOUNDING,
         "a readmitted replica is no founding member"
     );
-    found(disk, options, incarnation, |_| Ok(()))
+    found(disk, options, incarnation, None)
 }
 
 /// The identity is written last, so that a directory with an identity always has a first segment, and a missing one is
-/// always a loss. An interrupted initialisation is simply repeated. `write` adds what has to be there before it.
+/// always a loss. An interrupted initialisation is simply repeated. `backup` is written before it.
 fn found<D: Disk>(
     disk: &D,
     options: &Options,
     incarnation: Incarnation,
-    write: impl FnOnce(&D) -> Result<(), OpenError>,
+    backup: Option<WriteBackup<'_, D>>,
 ) -> Result<(), OpenError> {
     options.check();
     clear_remains(disk)?;
@@ -68,6 +70,7 @@ fn found<D: Disk>(
         segment_bytes: options.segment_bytes,
         machine: options.machine,
         founders: options.founders,
+        is_restored: backup.is_some(),
     };
     let mut allocator = SegmentAllocator {
         disk: disk.clone(),
@@ -91,7 +94,7 @@ fn found<D: Disk>(
             source,
         },
     })?;
-    write(disk)?;
+    backup.map_or(Ok(()), |write| write(disk))?;
     disk.open(IDENTITY_TEMPORARY, OpenMode::Create)
         .and_then(|file| {
             disk.write_at(&file, 0, &identity.encode())?;

@@ -11,7 +11,7 @@
 //!
 //! identity (64 bytes)
 //!   0  "SYNODID\0"   8 version u32   12 crc32c u32 (of bytes 16..64)   16 cluster u128
-//!  32  replica u8, founders u8, zero × 6   40 incarnation u64   48 segment bytes u64   56 state machine, 8 letters
+//!  32  replica u8, founders u8, restored u8, zero × 5   40 incarnation u64   48 segment bytes u64   56 state machine, 8 letters
 //!
 //! segment
 //!   0     header, one page; only its first sector is used, so that it is written whole or not at all
@@ -78,6 +78,8 @@ pub struct Identity {
     pub machine: MachineName,
     /// How many replicas founded the cluster. Earlier releases wrote 0, and ignore it.
     pub founders: u8,
+    /// Whether it began with the snapshot of a backup. Earlier releases never say so, and ignore it.
+    pub is_restored: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,6 +155,7 @@ impl Identity {
             self.replica,
         );
         bytes[33] = self.founders;
+        bytes[34] = u8::from(self.is_restored);
         bytes[40..48].copy_from_slice(&self.incarnation.0.to_le_bytes());
         bytes[48..56].copy_from_slice(&self.segment_bytes.to_le_bytes());
         bytes[56..64].copy_from_slice(&self.machine.0);
@@ -172,6 +175,7 @@ impl Identity {
             segment_bytes: u64_at(bytes, 48),
             machine: MachineName(u64_at(bytes, 56).to_le_bytes()),
             founders: bytes[33],
+            is_restored: bytes[34] != 0,
         })
     }
 }
@@ -300,6 +304,7 @@ mod tests {
             segment_bytes: 1 << 20,
             machine: MachineName::new("kv"),
             founders: 3,
+            is_restored: true,
         };
         let bytes = identity.encode();
         assert_eq!(Identity::decode(&bytes), Ok(identity));

@@ -154,11 +154,6 @@ impl<D: Disk> Snapshots<D> {
         self.log.clone()
     }
 
-    /// Whether a file was found that can't be used. The operator log says why.
-    pub fn has_refused(&self) -> bool {
-        self.counts.unreadable > 0
-    }
-
     /// Restores the newest snapshot that is intact and accepted by `attempt`, and returns it with the result. If a
     /// file is damaged, the data passed to `attempt` ends early, and the result is discarded. Unusable snapshots are
     /// reported and no longer count as complete. This blocks, so it must be called before the event loop starts.

@@ -3,8 +3,7 @@
 use std::net::TcpListener;
 
 use synod_engine::config::BATCH_BYTES_CEILING;
-use synod_engine::ids::{Incarnation, Lsn, ReplicaId, ReplicaSet};
-use synod_engine::recovery::DiskSummary;
+use synod_engine::ids::{Incarnation, ReplicaId, ReplicaSet};
 use synod_process::failure::usage;
 use synod_process::open_files;
 use synod_process::random::random_u64;
@@ -179,16 +178,12 @@ fn remedy(error: &OpenError, flag: &str) -> String {
     }
 }
 
-/// Called if a snapshot was refused and there is no other. The only founder has a snapshot without a log only if it was restored from a
-/// backup, and nobody else has that state. It would begin with an empty one, and mix the two when the file can be read again.
-pub(crate) fn expect_no_backup(config: &ReplicaConfig, disk: &DiskSummary) -> anyhow::Result<()> {
-    let is_only_founder = config.engine.replicas == 1 && disk.incarnation == Incarnation::FOUNDING;
-    if is_only_founder && disk.last == Lsn::ZERO {
-        return Err(usage(format!(
-            "{}: the snapshot that was restored here can't be used, as the warning above says: start a release that can read it, \
-             or restore another backup into an empty directory",
-            config.storage.directory.display()
-        )));
-    }
-    Ok(())
+/// Nobody else has that state, and until the first start the log does not say that there was one. The replica would begin with an empty
+/// state, and mix the two when the file is back.
+pub(crate) fn lacks_backup(config: &ReplicaConfig) -> anyhow::Error {
+    usage(format!(
+        "{}: the snapshot that was restored here is missing or can't be used: put it back, start a release that can read it, \
+         or restore another backup into an empty directory",
+        config.storage.directory.display()
+    ))
 }

@@ -15,7 +15,8 @@ pub fn warn_of_losses(replica: &Replica) {
         if replica.config().voters.len() == 1 {
             tracing::warn!(
                 "no other replica is known to vote: unless one was added since, nobody has these slots, and this \
-                 replica will not serve until its data directory is restored from a backup"
+                 replica will not serve: keep its directory, and if a snapshot was refused, correct what its warning names; \
+                 otherwise begin a new cluster from a backup"
             );
         }
     }

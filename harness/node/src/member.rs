@@ -8,7 +8,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use synod_engine::config::Config;
 use synod_engine::driver::Driver;
-use synod_engine::ids::{ReplicaId, Time};
+use synod_engine::ids::{Lsn, ReplicaId, Time};
 use synod_engine::message::SnapshotInfo;
 use synod_engine::recovery::{Hole, Recovery};
 use synod_engine::seams::{Arrival, Network, StateMachine};
@@ -25,7 +25,7 @@ use crate::budget::MemoryBudget;
 use crate::catch_up_watch::CatchUpWatch;
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
-use crate::directory::{check_values, expect_no_backup, not_opened};
+use crate::directory::{check_values, lacks_backup, not_opened};
 use crate::event_loop::{Node, Opened, RETIRE_MIN};
 use crate::exposition::{self, Scrapes};
 use crate::late_notice::LateNotice;
@@ -173,7 +173,7 @@ fn read_disk<M: StateMachine>(
     for note in snapshots.operator_log().take() {
         tracing::warn!("{note}");
     }
-    let lacks_snapshot = restored.is_none() && snapshots.has_refused();
+    let lacks_snapshot = restored.is_none() && data.is_restored();
     let mut engine = Config {
         value_bytes_max,
         block_bytes: synod_storage::format::PAGE as u64,
@@ -206,8 +206,8 @@ fn read_disk<M: StateMachine>(
             }),
         })
         .map_err(usage)?;
-    if lacks_snapshot {
-        expect_no_backup(config, &report.on_disk)?;
+    if lacks_snapshot && report.on_disk.last == Lsn::ZERO {
+        return Err(lacks_backup(config));
     }
     tracing::info!(
         "replayed {} records, {} bytes of WAL, {} segments passed over; the disk was read within {:.2} s",
