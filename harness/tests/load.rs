@@ -279,8 +279,8 @@ fn an_interrupted_load_tells_what_it_has_measured() {
         .args([
             "load",
             &stub.target(),
-            "--outstanding",
-            "8",
+            "--rate",
+            "500",
             "--warmup",
             "0",
             "--seconds",
@@ -304,5 +304,10 @@ fn an_interrupted_load_tells_what_it_has_measured() {
     assert_eq!(result["incomplete"], "interrupted");
     assert!(number(&result, "/throughput_per_s") > 0.0, "{result}");
     assert_eq!(result["failed"], 0);
+    assert_eq!(result["offer"]["goodput_per_s"], result["throughput_per_s"]);
+    assert!(
+        number(&result, "/offer/offered_per_s") < 1_000.0,
+        "{result}"
+    );
     assert!(out.path().join("test/report.html").is_file());
 }

@@ -105,8 +105,13 @@ impl OpenLoop {
         count
     }
 
-    /// The load is over: what was not submitted won't be.
-    pub fn finish(&mut self) -> Offered {
+    /// The load is over: what was not submitted won't be. If its window ended early, nothing was offered after `end_ns`.
+    pub fn finish(&mut self, end_ns: u64) -> Offered {
+        let due = self
+            .schedule
+            .due(end_ns.saturating_sub(1))
+            .max(self.resolved);
+        self.window.end = due.clamp(self.window.start, self.window.end);
         self.refuse_next(self.window.end.saturating_sub(self.resolved));
         Offered {
             offered: self.window.end - self.window.start,
@@ -145,7 +150,7 @@ mod tests {
         let first = open_loop.submit(open_loop.due(1_500 * MS));
         assert_eq!(open_loop.schedule().intended_ns(first), 1_401 * MS);
         // Everything from 1.501 s on is left undecided.
-        let offered = open_loop.finish();
+        let offered = open_loop.finish(3_000 * MS);
         assert_eq!(offered.offered, 2_000);
         assert_eq!(offered.refused, 301 + 1_499);
     }
@@ -153,7 +158,7 @@ mod tests {
     #[test]
     fn without_a_warm_up_the_first_command_counts() {
         let mut open_loop = OpenLoop::new(Schedule::new(0, 1_000, 1, 0), 0, 2_000 * MS);
-        assert_eq!(open_loop.finish().offered, 2_000);
+        assert_eq!(open_loop.finish(3_000 * MS).offered, 2_000);
     }
 
     #[test]
@@ -162,7 +167,7 @@ mod tests {
         open_loop.refuse(1_200 * MS);
         assert_eq!(open_loop.refused, 101);
         open_loop.submit(open_loop.due(9_000 * MS));
-        let offered = open_loop.finish();
+        let offered = open_loop.finish(3_000 * MS);
         assert_eq!((offered.offered, offered.refused), (2_000, 101));
     }
 
@@ -173,5 +178,13 @@ mod tests {
         assert_eq!(open_loop.backlog_max, 0);
         open_loop.note_backlog(1_030, 100);
         assert_eq!(open_loop.backlog_max, 30);
+    }
+
+    #[test]
+    fn what_was_not_due_when_a_load_was_stopped_is_neither_offered_nor_refused() {
+        let mut open_loop = open_loop();
+        open_loop.submit(1_400);
+        let offered = open_loop.finish(1_500 * MS);
+        assert_eq!((offered.offered, offered.refused), (500, 100));
     }
 }

@@ -167,6 +167,11 @@ impl Recorder {
         self.intervals.truncate(intervals);
     }
 
+    /// When the window ends, or has ended.
+    pub fn end_ns(&self) -> u64 {
+        self.window_end_ns
+    }
+
     /// One second of the window, from what other recorders had in it.
     pub fn add_second<'a>(
         &mut self,

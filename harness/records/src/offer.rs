@@ -25,7 +25,7 @@ pub struct OfferRates {
 impl OfferRates {
     /// The rates over a window of `seconds`.
     pub fn of(seconds: u32, load: &LoadResult) -> Option<OfferRates> {
-        let seconds = f64::from(seconds);
+        let seconds = load.measured_seconds(seconds);
         let busy = load.client_counters.get(metrics::client::BUSY.name);
         load.offer.map(|commands| OfferRates {
             commands,

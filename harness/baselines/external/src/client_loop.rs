@@ -76,7 +76,10 @@ impl<T: Target> ClientLoop<T> {
                 let (start_ns, end_ns) = (shared.window_start_ns, shared.window_end_ns);
                 let mut open_loop = OpenLoop::new(schedule, start_ns, end_ns);
                 let result = self.open(&shared, &mut open_loop).await;
-                (result, Some(open_loop.finish()))
+                (
+                    result,
+                    Some(open_loop.finish(shared.recorder.borrow().end_ns())),
+                )
             }
         };
         let tally = self.tally;

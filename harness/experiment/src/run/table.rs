@@ -98,7 +98,9 @@ pub fn speed_rows(rows: &mut Rows, result: &RunResult) {
     offer_rows(rows, result);
     rows.row("latency", &result.latency_us.summary());
     for (name, latency) in result.kinds.iter().flat_map(KindLatencies::named) {
-        let per_second = latency.count as f64 / f64::from(result.seconds);
+        // A load that was stopped has not had all its seconds.
+        let per_second =
+            latency.count as f64 * result.throughput_per_s / result.acknowledged.max(1) as f64;
         let per_second = thousands(per_second.round() as u64);
         rows.row(name, &format!("{per_second}/s  {}", latency.summary()));
     }
