@@ -229,7 +229,8 @@ async fn measure(
 ) -> anyhow::Result<(u64, u64)> {
     sleep_or_stop(shared, shared.window_start_ns, &mut coordinator).await?;
     tell(&Event::WindowStart)?;
-    shared.punctuality.borrow_mut().begin();
+    let late_ns = shared.now_ns().saturating_sub(shared.window_start_ns);
+    shared.punctuality.borrow_mut().begin(late_ns);
     let unix_seconds = synod_process::utc::unix_seconds_now();
     let before_us = cpu_us();
     sleep_or_stop(shared, shared.window_end_ns, &mut coordinator).await?;

@@ -50,10 +50,10 @@ impl Punctuality {
         })
     }
 
-    /// The window begins.
-    pub fn begin(&mut self) {
+    /// The window began `late_ns` ago. That is long if this process stood still across that moment.
+    pub fn begin(&mut self, late_ns: u64) {
         self.open = true;
-        self.last_beat_ns = monotonic_ns();
+        self.last_beat_ns = monotonic_ns().saturating_sub(late_ns);
         self.began = Thread::now();
     }
 
@@ -201,6 +201,31 @@ mod tests {
         );
         assert!(lateness.p50 < 70_000.0, "{lateness:?}");
         assert!(lateness.p99 > 430_000.0, "{lateness:?}");
+    }
+
+    #[test]
+    fn a_pause_across_the_start_of_the_window_is_seen() {
+        let mut watch = Punctuality::new().unwrap();
+        watch.begin(450 * MS);
+        watch.end();
+        assert!(watch.generator().unwrap().longest_pause_ms >= 440.0);
+    }
+
+    #[test]
+    fn the_excuse_of_one_process_does_not_cover_a_pause_of_another() {
+        let paused = |longest_pause_ms, pauses: &[(u64, u64)]| {
+            let pauses = pauses.to_vec();
+            Some(Generator {
+                longest_pause_ms,
+                pauses,
+                ..Generator::default()
+            })
+        };
+        let first = paused(401.0, &[(0, 401 * MS)]);
+        let second = paused(400.0, &[(0, 400 * MS), (900 * MS, 1_200 * MS)]);
+        let mut both = Generator::worst([first, second].into_iter()).unwrap();
+        assert_eq!(both.without(&[(0, 400 * MS)]), 401.0);
+        assert_eq!(both.longest_pause_ms, 300.0);
     }
 
     #[test]

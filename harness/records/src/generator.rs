@@ -1,5 +1,7 @@
 //! How late a load process itself was.
 
+use std::cmp::Reverse;
+
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +27,8 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// Of several processes, the worst in each respect; `None` if one of them did not look. The times of the pauses are
-    /// those of the one that paused longest.
+    /// Of several processes, the worst in each respect; `None` if one of them did not look. The pauses are those
+    /// of all of them.
     pub fn worst(mut parts: impl Iterator<Item = Option<Generator>>) -> Option<Generator> {
         let first = parts.next()??;
         parts.try_fold(first, |worst, part| {
@@ -39,10 +41,7 @@ impl Generator {
                 longest_pause_ms: worst.longest_pause_ms.max(part.longest_pause_ms),
                 pauses_ms: worst.pauses_ms.max(part.pauses_ms),
                 lateness_us: lateness.map(|(a, b)| a.worst(b)),
-                pauses: match part.longest_pause_ms > worst.longest_pause_ms {
-                    true => part.pauses,
-                    false => worst.pauses,
-                },
+                pauses: longest_of_each_time([worst.pauses, part.pauses].concat()),
             })
         })
     }
@@ -69,6 +68,18 @@ impl Generator {
         self.pauses = own;
         excused_ms
     }
+}
+
+/// Pauses that overlap are taken for the same one.
+fn longest_of_each_time(mut pauses: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
+    pauses.sort_by_key(|(begin, end)| Reverse(end - begin));
+    let mut kept: Vec<(u64, u64)> = Vec::new();
+    for (begin, end) in pauses {
+        if kept.iter().all(|other| other.1 <= begin || end <= other.0) {
+            kept.push((begin, end));
+        }
+    }
+    kept
 }
 
 /// In microseconds.

@@ -68,7 +68,13 @@ pub async fn play(
     let mut load = result.context("the load ended without a result")?;
     load.incomplete = ended_by.map(str::to_owned);
     if let Some(generator) = &mut load.generator {
-        generator.without(&witness.end().pauses);
+        let seen = witness.end();
+        // A system on another machine has not stood still with this one.
+        if plan.target.is_here() && generator.without(&seen.pauses) > 0.0 {
+            progress.step(
+                "warning: this machine stood still for a moment, and with it the system under test",
+            );
+        }
         // They are of a clock that means nothing to a reader.
         generator.pauses.clear();
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
+use synod_node::ClientFile;
 use synod_process::failure::usage;
 use synod_records::system::System;
 use synod_transport::Address;
@@ -25,6 +26,23 @@ pub enum Target {
         system: System,
         addresses: Vec<Address>,
     },
+}
+
+impl Target {
+    /// Whether all its addresses are those of the loopback interface.
+    pub fn is_here(&self) -> bool {
+        let is_loopback = |address: &Address| match address.socket() {
+            Some(socket) => socket.ip().is_loopback(),
+            None => address.to_string().starts_with("localhost:"),
+        };
+        match self {
+            Target::Synod(path) => {
+                ClientFile::read(path).is_ok_and(|file| file.replicas.values().all(is_loopback))
+            }
+            Target::Redis { address, .. } => is_loopback(address),
+            Target::Servers { addresses, .. } => addresses.iter().all(is_loopback),
+        }
+    }
 }
 
 impl FromStr for Target {
@@ -172,5 +190,12 @@ mod tests {
             assert!(error.contains(expected), "{text}: {error}");
             assert!(!error.contains("secret"), "{error}");
         }
+    }
+
+    #[test]
+    fn only_loopback_addresses_are_known_to_be_here() {
+        let is_here = |text: &str| text.parse::<Target>().unwrap().is_here();
+        assert!(is_here("redis://localhost") && is_here("etcd://127.0.0.1,127.0.0.2"));
+        assert!(!is_here("redis://cache.example") && !is_here("etcd://127.0.0.1,10.0.0.2"));
     }
 }
