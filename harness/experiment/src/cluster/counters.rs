@@ -21,6 +21,8 @@ pub struct WindowCounters {
     /// Each living process's values when its part of the window began.
     base: BTreeMap<ReplicaId, Readings>,
     carried: BTreeMap<String, u64>,
+    /// What a process reported before it was to be killed.
+    last: BTreeMap<ReplicaId, Readings>,
 }
 
 /// The metrics of all replicas over the window, combined as their kinds demand.
@@ -58,6 +60,12 @@ impl WindowCounters {
     pub fn killed(&mut self, replica: ReplicaId, status: &Status) {
         let base = self.base.remove(&replica).unwrap_or_default();
         add_difference(&mut self.carried, &base, &status.metrics);
+        self.last.insert(replica, status.metrics.clone());
+    }
+
+    /// The fault has not ended that process after all.
+    pub fn survived(&mut self, replica: ReplicaId) {
+        self.base.extend(self.last.remove_entry(&replica));
     }
 
     pub fn end(mut self, statuses: &BTreeMap<ReplicaId, Status>) -> WindowMetrics {
@@ -135,6 +143,16 @@ mod tests {
             found.gauges,
             BTreeMap::from([(1, gauges(3, 70)), (2, gauges(4, 95))])
         );
+    }
+
+    #[test]
+    fn a_process_that_survives_its_fault_is_counted_once() {
+        let (mut window, one) = (WindowCounters::default(), ReplicaId(1));
+        window.begin(&BTreeMap::from([(one, status(10, 0, 0))]));
+        window.killed(one, &status(15, 0, 0));
+        window.survived(one);
+        let end = BTreeMap::from([(one, status(17, 0, 0))]);
+        assert_eq!(window.end(&end).counter(metrics::WAL_SYNCS), 7);
     }
 
     #[test]

@@ -91,6 +91,19 @@ impl<'a, 'c> ReplicaLane<'a, 'c> {
         self.scene.leader(&up).await
     }
 
+    async fn begin_on_data(
+        &mut self,
+        fault: &Fault,
+        verb: Verb,
+        id: ReplicaId,
+    ) -> anyhow::Result<(Instant, DataFault)> {
+        let begun = data::begin(self.cluster, verb, id, self.scene.random(fault)).await?;
+        if let (DataFault::None(_), Some(counters)) = (&begun.1, &mut self.counters) {
+            counters.survived(id);
+        }
+        Ok(begun)
+    }
+
     /// A counter starts again from zero with its process.
     async fn carry_counters(&mut self, ids: &[ReplicaId]) -> anyhow::Result<()> {
         if let Some(counters) = &mut self.counters {
@@ -163,7 +176,7 @@ impl FaultLane for ReplicaLane<'_, '_> {
                 State::Stall(stalls::begin(cluster, *verb, &replicas).await?)
             }
             _ => {
-                let begun = data::begin(cluster, *verb, first, self.scene.random(fault)).await?;
+                let begun = self.begin_on_data(fault, *verb, first).await?;
                 at = begun.0;
                 State::Data(begun.1)
             }
