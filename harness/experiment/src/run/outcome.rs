@@ -123,7 +123,7 @@ impl Outcome {
             network: Some(plan.network_label()),
             link_report: links,
             minutes,
-            verification: Some(Verification {
+            verification: load.incomplete.is_none().then(|| Verification {
                 power_cuts,
                 ..Verification::of(conclusion.verdict, conclusion.verify_seconds)
             }),
