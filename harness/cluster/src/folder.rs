@@ -62,6 +62,11 @@ impl Executable {
         })
     }
 
+    /// Of its contents.
+    pub fn hash(&self) -> u128 {
+        self.hash
+    }
+
     /// Where it is on a host that has it.
     pub fn path_in(&self, folder: &Folder) -> String {
         folder.file(&format!("bin/{}-{:032x}", self.name, self.hash))

@@ -6,6 +6,7 @@ mod point;
 mod runner;
 mod schedule;
 mod table;
+mod uncommitted;
 
 use std::path::Path;
 

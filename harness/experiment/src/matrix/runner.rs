@@ -23,6 +23,7 @@ use synod_records::word::Word;
 use synod_records::{file, names};
 
 use super::schedule::{Turn, schedule};
+use super::uncommitted::expect_same_programs;
 use super::{Matrix, table};
 use crate::deployment::NotBegun;
 use crate::experiment::{Experiment, Plan, Subject};
@@ -193,11 +194,12 @@ impl MatrixRunner<'_> {
             Some(_) => commit.to_owned(),
             None => format!("{} of {commit}", machine.conditions()),
         };
-        let ours = describe(&here, &here.commit);
+        let (ours, mut has_runs) = (describe(&here, &here.commit), false);
         for turn in turns {
             let Some((Some(run), _)) = self.earlier(&turn.point.folder(turn.repeat))? else {
                 continue;
             };
+            has_runs = true;
             let theirs = describe(&run.result.machine, &run.result.commit);
             if theirs != ours {
                 return Err(usage(format!(
@@ -206,7 +208,14 @@ impl MatrixRunner<'_> {
                 )));
             }
         }
-        Ok(())
+        let own = std::env::current_exe().context("this program can't find its own file")?;
+        let others = self
+            .systems
+            .subjects
+            .values()
+            .filter_map(|subject| subject.program.as_deref());
+        let programs = std::iter::once(own.as_path()).chain(others);
+        expect_same_programs(&self.directory, &here.commit, has_runs, programs)
     }
 
     /// The result and the problems of a run that an earlier command has done. One that failed is not repeated: to try until it passes
