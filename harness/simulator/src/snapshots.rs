@@ -219,7 +219,6 @@ impl SnapshotDisk {
 impl Process {
     fn complete_next(&mut self) -> Option<Slot> {
         match self.under_way.pop_front() {
-            None => {}
             Some(Work::Write(bytes)) => {
                 self.backlog -= bytes;
                 if self.has_background
@@ -231,11 +230,8 @@ impl Process {
                     self.fail(slot);
                 }
             }
-            Some(Work::FinishUntold(file)) => {
-                if self.disk.takes() {
-                    self.disk.keep(file);
-                }
-            }
+            Some(Work::FinishUntold(file)) if self.disk.takes() => self.disk.keep(file),
+            None | Some(Work::FinishUntold(_)) => {}
             Some(Work::Finish(file)) => {
                 let info = file.info;
                 if self.disk.takes() {
