@@ -133,7 +133,7 @@ impl ClientLoop {
                 let (start_ns, end_ns) = (shared.window_start_ns, shared.window_end_ns);
                 let mut open_loop = OpenLoop::new(schedule, start_ns, end_ns);
                 let result = self.open(&shared, &mut open_loop).await;
-                self.offered = Some(open_loop.finish(shared.recorder.borrow().end_ns()));
+                self.offered = Some(open_loop.finish(shared.ended_at_ns().await));
                 result
             }
         };

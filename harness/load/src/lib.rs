@@ -56,6 +56,9 @@ pub use client_loop::ClientEnd;
 pub use reads::QueryTotals;
 pub use synod_records::verdict::ClientAccount;
 
+/// How often a client that gave up looks whether the window has ended.
+const END_POLL: Duration = Duration::from_millis(100);
+
 /// How long before its window a load announces it. In that time, the run can look at some thousand processes.
 const WINDOW_NOTICE: Duration = Duration::from_millis(100);
 
@@ -98,6 +101,14 @@ impl Shared {
 
     pub fn now_ns(&self) -> u64 {
         self.origin.elapsed().as_nanos() as u64
+    }
+
+    /// When the window has ended. A client that gave up has to wait for that, because the load may be stopped early.
+    pub async fn ended_at_ns(&self) -> u64 {
+        while !self.stopping.get() {
+            tokio::time::sleep(END_POLL).await;
+        }
+        self.recorder.borrow().end_ns()
     }
 }
 

@@ -76,10 +76,7 @@ impl<T: Target> ClientLoop<T> {
                 let (start_ns, end_ns) = (shared.window_start_ns, shared.window_end_ns);
                 let mut open_loop = OpenLoop::new(schedule, start_ns, end_ns);
                 let result = self.open(&shared, &mut open_loop).await;
-                (
-                    result,
-                    Some(open_loop.finish(shared.recorder.borrow().end_ns())),
-                )
+                (result, Some(open_loop.finish(shared.ended_at_ns().await)))
             }
         };
         let tally = self.tally;
