@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 use std::net::ToSocketAddrs;
+use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -29,18 +30,18 @@ pub enum Target {
 }
 
 impl Target {
-    /// Whether all its addresses are those of the loopback interface.
+    /// Whether all its addresses are known to be those of this machine.
     pub fn is_here(&self) -> bool {
-        let is_loopback = |address: &Address| match address.socket() {
-            Some(socket) => socket.ip().is_loopback(),
+        let is_own = |address: &Address| match address.socket() {
+            Some(socket) => UdpSocket::bind((socket.ip(), 0)).is_ok(),
             None => address.to_string().starts_with("localhost:"),
         };
         match self {
             Target::Synod(path) => {
-                ClientFile::read(path).is_ok_and(|file| file.replicas.values().all(is_loopback))
+                ClientFile::read(path).is_ok_and(|file| file.replicas.values().all(is_own))
             }
-            Target::Redis { address, .. } => is_loopback(address),
-            Target::Servers { addresses, .. } => addresses.iter().all(is_loopback),
+            Target::Redis { address, .. } => is_own(address),
+            Target::Servers { addresses, .. } => addresses.iter().all(is_own),
         }
     }
 }
@@ -193,9 +194,9 @@ mod tests {
     }
 
     #[test]
-    fn only_loopback_addresses_are_known_to_be_here() {
+    fn only_addresses_of_this_machine_are_known_to_be_here() {
         let is_here = |text: &str| text.parse::<Target>().unwrap().is_here();
         assert!(is_here("redis://localhost") && is_here("etcd://127.0.0.1,127.0.0.2"));
-        assert!(!is_here("redis://cache.example") && !is_here("etcd://127.0.0.1,10.0.0.2"));
+        assert!(!is_here("redis://cache.example") && !is_here("etcd://127.0.0.1,203.0.113.9"));
     }
 }
