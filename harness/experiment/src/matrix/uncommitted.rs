@@ -6,10 +6,10 @@ use anyhow::Context;
 use synod_cluster::folder::Executable;
 use synod_process::failure::usage;
 
-/// In the folder of a sweep, the hashes of the programs that it has measured.
+/// In the folder of a sweep, a line for each program that it has measured: its hash and its name.
 const HASHES: &str = "uncommitted-build.txt";
 
-/// Notes the programs in `directory` if it has no runs yet, and otherwise compares them with what was noted.
+/// Compares the programs with those that the runs in `directory` were made with, if it has any, and notes new ones.
 pub fn expect_same_programs<'a>(
     directory: &Path,
     commit: &str,
@@ -19,24 +19,27 @@ pub fn expect_same_programs<'a>(
     if commit.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(());
     }
-    let line = |program| {
-        Ok(format!(
-            "{:032x}\n",
-            Executable::of_replica(program)?.hash()
-        ))
-    };
-    let ours: String = programs.map(line).collect::<anyhow::Result<_>>()?;
     let path = directory.join(HASHES);
-    if !has_runs {
-        return std::fs::write(&path, ours).with_context(|| path.display().to_string());
+    let earlier = std::fs::read_to_string(&path).ok().filter(|_| has_runs);
+    let mut lines = earlier.unwrap_or_default();
+    for program in programs {
+        let name = program.file_name().unwrap_or_default().to_string_lossy();
+        let line = format!("{:032x} {name}", Executable::of_replica(program)?.hash());
+        match lines
+            .lines()
+            .find(|noted| noted.ends_with(&format!(" {name}")))
+        {
+            None => lines += &format!("{line}\n"),
+            Some(noted) if noted == line => {}
+            Some(_) => {
+                return Err(usage(format!(
+                    "{}: was measured with another {name} of {commit}: choose another --name, or remove the earlier runs",
+                    directory.display()
+                )));
+            }
+        }
     }
-    match std::fs::read_to_string(&path) {
-        Ok(theirs) if theirs == ours => Ok(()),
-        Ok(_) | Err(_) => Err(usage(format!(
-            "{}: was measured with another build of {commit}: choose another --name, or remove the earlier runs",
-            directory.display()
-        ))),
-    }
+    std::fs::write(&path, lines).with_context(|| path.display().to_string())
 }
 
 #[cfg(test)]
@@ -55,6 +58,7 @@ mod tests {
         assert!(check("abc+dirty", false, "first"));
         assert!(check("abc+dirty", true, "first"));
         assert!(!check("abc+dirty", true, "second"));
+        assert!(check("abc+dirty", false, "third"), "its runs were removed");
         assert!(
             check("abc", true, "second"),
             "the commit says that it is the same"
