@@ -1,8 +1,7 @@
 //! What `synod load` is pointed at, as one word.
 
 use std::fmt::{self, Display, Formatter};
-use std::net::ToSocketAddrs;
-use std::net::UdpSocket;
+use std::net::{ToSocketAddrs, UdpSocket};
 use std::path::PathBuf;
 use std::str::FromStr;
 
