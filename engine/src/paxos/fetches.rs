@@ -38,6 +38,8 @@ pub struct Fetches {
     transfer: TransferTime,
     /// When a request was last repeated.
     repeated_at: Option<Time>,
+    /// When one was first repeated, if no answer has come since.
+    unanswered_since: Option<Time>,
     answers: RecentAnswers<READS_WAITING_MAX>,
 }
 
@@ -74,6 +76,7 @@ impl Fetches {
             silence_ns: 0,
             transfer: TransferTime::default(),
             repeated_at: None,
+            unanswered_since: None,
             answers: RecentAnswers::NONE,
         }
     }
@@ -99,6 +102,7 @@ impl Fetches {
         let silent = |range: &Range| range.values.is_none() && now >= range.until;
         if let Some(at) = self.ranges.iter().position(silent) {
             self.repeated_at = Some(now);
+            self.unanswered_since.get_or_insert(now);
             let range = self.ranges.remove(at)?;
             // A snapshot may have covered its beginning, for which a source would only offer that snapshot again.
             let from = range.from.max(held.next());
@@ -175,13 +179,22 @@ impl Fetches {
         let silence_ns = since.map_or(0, |since| now.since(since));
         self.transfer.note(silence_ns, bytes);
         self.silence_ns = silence_ns.max(self.silence_ns - self.silence_ns / 4);
-        self.silent_since = None;
+        (self.silent_since, self.unanswered_since) = (None, None);
         if self.waits() {
             let until = self.wait(now, config);
             for range in self.ranges.iter_mut().filter(|range| range.until > now) {
                 range.until = range.until.max(until);
             }
         }
+    }
+
+    /// Whether requests have been repeated in vain for longer than a slow disk and a slow link explain. A source whose disk hangs is heard all the same.
+    pub fn is_hopeless(&self, now: Time, config: &Config) -> bool {
+        let link_ns =
+            slow_transfer_ns(config.limits.fetch_bytes_max).max(self.transfer.patience_ns());
+        let patience_ns = config.timers.disk_stall_ns.saturating_add(link_ns);
+        self.unanswered_since
+            .is_some_and(|since| now.since(since) >= patience_ns)
     }
 
     /// An answer that was wanted has come from a source this far away.
@@ -198,7 +211,7 @@ impl Fetches {
 
     /// Nothing is missing any more. By the next time, the links may be quite different.
     pub fn caught_up(&mut self) {
-        (self.silence_ns, self.transfer) = Default::default();
+        (self.silence_ns, self.transfer, self.unanswered_since) = Default::default();
     }
 
     pub fn asked(&mut self, question: FetchRange, source: ReplicaId, until: Time) {
@@ -339,6 +352,7 @@ impl Fetches {
 
     /// Answers that arrive from now on are too late.
     pub fn clear(&mut self) {
+        self.unanswered_since = None;
         self.ranges.clear();
         self.pause = None;
     }

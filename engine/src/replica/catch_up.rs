@@ -198,7 +198,7 @@ impl Replica {
     }
 
     /// Sends a request to the most suitable peer. Returns false if there is none, or if the only candidate does not
-    /// hear this replica while another peer that does has a snapshot of the missing slots.
+    /// hear or never answers this replica while another peer has a snapshot of the missing slots.
     fn ask(&mut self, now: Time, question: FetchRange, out: &mut Output) -> bool {
         let FetchRange {
             from,
@@ -219,6 +219,17 @@ impl Replica {
                 .election
                 .snapshot_source(now, &self.config, from.previous(), None);
             if snapshot.is_some_and(|peer| self.election.is_heard_by(now, &self.config, peer)) {
+                return false;
+            }
+        }
+        let is_hopeless = except == Some(source) && self.fetches.is_hopeless(now, &self.config);
+        if is_hopeless && from == self.slots.commit_index().next() {
+            let held = from.previous();
+            if self
+                .election
+                .snapshot_source(now, &self.config, held, except)
+                .is_some()
+            {
                 return false;
             }
         }

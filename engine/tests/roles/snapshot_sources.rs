@@ -160,6 +160,23 @@ fn who_is_not_heard_by_the_only_one_with_the_slots_takes_a_snapshot_of_another()
     assert_eq!(asked, [set(&[3])]);
 }
 
+/// Its disk hangs, so it is heard and can't read. Simulated seeds 2981 and 7333 found this.
+#[test]
+fn the_only_one_with_the_slots_is_not_asked_in_vain_for_ever() {
+    let (mut one, mut asked) = (One::new(config(3)), Vec::new());
+    while !one.replica.fetches_snapshot() {
+        assert!(one.now < 10_000 * MS, "no download begins");
+        let mut sent = one.receive(2, trimmed(1));
+        sent.extend(one.receive(3, trimmed(80)));
+        sent.extend(one.at(one.now / MS + 50).tick());
+        sent.retain(|each| matches!(each.message, Message::Fetch(_) | Message::FetchSnapshot(_)));
+        asked.extend(sent.iter().map(|each| each.to));
+    }
+    let first = asked.iter().take_while(|to| **to == set(&[2])).count();
+    assert!(first > 2, "a few lost packets must not cost a snapshot");
+    assert_eq!(asked.last(), Some(&set(&[3])));
+}
+
 /// As long as it lasts, the replica takes no snapshot of its own.
 #[test]
 fn a_download_without_a_first_part_ends_when_the_leader_has_sent_everything() {
