@@ -6,6 +6,7 @@ use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
 use crate::paxos::recent_answers::RecentAnswers;
 use crate::paxos::round_trips::COLD_ROUND_TRIPS;
+use crate::paxos::silence::Silence;
 use crate::paxos::transfer_time::TransferTime;
 use crate::wire::slow_transfer_ns;
 
@@ -27,10 +28,8 @@ pub struct Download {
     asked: u64,
     /// When to request missing parts again.
     retry_at: Time,
-    /// When the last part arrived, or when the download began.
-    progress_at: Time,
-    /// Whether a pause of this replica has been taken off the silence since then.
-    is_excused: bool,
+    /// Since the last part arrived, or since the download began.
+    silence: Silence,
     transfer: TransferTime,
     /// Paused until the disk has caught up.
     paused: bool,
@@ -61,8 +60,7 @@ impl Download {
             received: 0,
             asked: 0,
             retry_at: now,
-            progress_at: now,
-            is_excused: false,
+            silence: Silence::since(now),
             transfer: TransferTime::default(),
             paused: false,
             has_other: false,
@@ -87,20 +85,18 @@ impl Download {
 
     /// How long the source has been silent while a part was expected.
     pub fn silent_ns(&self, now: Time) -> u64 {
-        now.since(self.progress_at)
+        self.silence.ns(now)
     }
 
-    /// This replica has not run for so long. That is excused only once, or frequent pauses would hide that the source is silent.
+    /// This replica has not run for so long.
     pub fn on_pause(&mut self, gap_ns: u64) {
-        if !std::mem::replace(&mut self.is_excused, true) {
-            self.progress_at = self.progress_at.plus(gap_ns);
-        }
+        self.silence.excuse(gap_ns);
     }
 
     /// A peer has sent slots that were requested earlier. Parts from the same peer wait behind those.
     pub fn note_slots(&mut self, now: Time, from: ReplicaId) {
         if from == self.source {
-            self.progress_at = now;
+            self.silence = Silence::since(now);
         }
     }
 
@@ -114,7 +110,7 @@ impl Download {
         let resumes = self.paused && has_room;
         if self.paused {
             // The silence cannot be blamed on the source, because this replica paused.
-            self.progress_at = now;
+            self.silence = Silence::since(now);
         }
         self.paused = !has_room;
         resumes
@@ -164,7 +160,7 @@ impl Download {
 
     fn note_progress(&mut self, now: Time, part: &SnapshotPart) {
         self.transfer.note(self.silent_ns(now), part.bytes.len());
-        (self.progress_at, self.is_excused) = (now, false);
+        self.silence = Silence::since(now);
     }
 
     /// After how long a request is repeated. Once all parts have arrived, it brings none, and only keeps the source from trimming.
@@ -245,7 +241,7 @@ impl Download {
         if self.is_complete() {
             self.retry_at
         } else {
-            self.retry_at.max(self.progress_at.plus(retry_ns))
+            self.retry_at.max(self.silence.began_at().plus(retry_ns))
         }
     }
 }

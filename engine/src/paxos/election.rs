@@ -21,6 +21,7 @@ use crate::config::Config;
 use crate::ids::{Ballot, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Heartbeat, HeartbeatRole};
 use crate::paxos::round_trips::RoundTrips;
+use crate::paxos::silence::Silence;
 use crate::random::SplitMix64;
 
 /// Each failed candidacy in a row doubles the random back-off, up to this power of two.
@@ -37,10 +38,8 @@ const QUESTIONS_PER_HEARTBEAT: u64 = 4;
 pub struct Election {
     heard: [Option<LastHeartbeat>; REPLICAS_MAX as usize + 1],
     pub round_trips: RoundTrips,
-    /// The ballot of the leader heard last, and when it was heard.
-    leader: Option<(Ballot, Time)>,
-    /// Whether that time was already extended once because this replica was suspended.
-    leader_is_excused: bool,
+    /// The ballot of the leader heard last, and its silence since.
+    leader: Option<(Ballot, Silence)>,
     /// The last ballot whose leader has said that it stepped down. Its Accepts may still arrive.
     resigned: Ballot,
     /// When the last heartbeat was sent, and when to send the next one.
@@ -79,9 +78,7 @@ pub struct Candidacy {
 
 #[derive(Clone, Debug)]
 struct LastHeartbeat {
-    at: Time,
-    /// Whether that time was already extended once because this replica was suspended.
-    is_excused: bool,
+    silence: Silence,
     heartbeat: Heartbeat,
     /// When its disk was last seen to be idle or to make progress.
     disk_worked_at: Time,
@@ -95,7 +92,6 @@ impl Election {
             heard: [const { None }; REPLICAS_MAX as usize + 1],
             round_trips: RoundTrips::default(),
             leader: None,
-            leader_is_excused: false,
             resigned: Ballot::ZERO,
             heartbeat_sent_at: now,
             heartbeat_at: now,
@@ -119,8 +115,7 @@ impl Election {
             .filter(|last| disks::Progress::of(&last.heartbeat).stands_still(&heartbeat));
         let disk_worked_at = stalled.map_or(now, |last| last.disk_worked_at);
         let before = last.replace(LastHeartbeat {
-            at: now,
-            is_excused: false,
+            silence: Silence::since(now),
             heartbeat,
             disk_worked_at,
         });
@@ -139,7 +134,7 @@ impl Election {
     /// Whether a heartbeat of this peer that came now would be half an election timeout after the one before.
     pub fn is_late(&self, now: Time, peer: ReplicaId, config: &Config) -> bool {
         let last = self.heard[usize::from(peer.0)].as_ref();
-        last.is_some_and(|last| now.since(last.at) >= config.timers.election_timeout_ns / 2)
+        last.is_some_and(|last| last.silence.ns(now) >= config.timers.election_timeout_ns / 2)
     }
 
     /// The ballot at which this peer has led according to its last heartbeat.
@@ -149,19 +144,16 @@ impl Election {
     }
 
     /// This replica was suspended for a while. Replicas it heard shortly before need not have been silent in the
-    /// meantime. Each is excused only once, or else a replica that is suspended again and again would never notice
-    /// that another one is gone.
+    /// meantime.
     pub fn on_pause(&mut self, gap_ns: u64) {
         for heard in self.heard.iter_mut().flatten() {
-            if !std::mem::replace(&mut heard.is_excused, true) {
-                heard.at = heard.at.plus(gap_ns);
+            if heard.silence.excuse(gap_ns) {
                 heard.disk_worked_at = heard.disk_worked_at.plus(gap_ns);
             }
         }
-        if let Some((_, at)) = &mut self.leader
-            && !std::mem::replace(&mut self.leader_is_excused, true)
+        if let Some((_, silence)) = &mut self.leader
+            && silence.excuse(gap_ns)
         {
-            *at = at.plus(gap_ns);
             // Never due while the leader is alive; otherwise the replica would keep waking up for nothing.
             self.campaign_at = self.campaign_at.plus(gap_ns);
         }
@@ -196,8 +188,7 @@ impl Election {
             return;
         }
         self.gone.remove(ballot.replica);
-        self.leader = Some((ballot, now));
-        self.leader_is_excused = false;
+        self.leader = Some((ballot, Silence::since(now)));
         self.has_given_way = false;
         (self.attempts, self.retired_until) = (0, Time(0));
         let jitter = self.random.below(config.timers.election_jitter_ns);
@@ -257,9 +248,9 @@ impl Election {
     /// The ballot of the leader, if it was heard within an election timeout, or just now if its process is said to have
     /// ended.
     pub fn live_leader(&self, now: Time, config: &Config) -> Option<Ballot> {
-        let (ballot, at) = self.leader?;
+        let (ballot, silence) = self.leader?;
         let patience_ns = self.patience_with_ns(ballot.replica, config);
-        (now.since(at) < patience_ns).then_some(ballot)
+        (silence.ns(now) < patience_ns).then_some(ballot)
     }
 
     /// The replicas heard within an election timeout, including this one.
@@ -300,7 +291,8 @@ impl Election {
             .iter()
             .filter_map(move |replica| {
                 let heard = self.heard[usize::from(replica.0)].as_ref()?;
-                (now.since(heard.at) < patience_ns(replica)).then_some((replica, &heard.heartbeat))
+                (heard.silence.ns(now) < patience_ns(replica))
+                    .then_some((replica, &heard.heartbeat))
             })
     }
 
@@ -384,10 +376,11 @@ impl Election {
 
     fn next_heartbeat_at(&self, config: &Config) -> Time {
         match (self.leader, self.last_role) {
-            (Some((ballot, at)), Some(HeartbeatRole::Follower)) => {
+            (Some((ballot, silence)), Some(HeartbeatRole::Follower)) => {
                 let interval_ns = config.timers.heartbeat_ns / QUESTIONS_PER_HEARTBEAT;
                 let question_at = self.heartbeat_sent_at.plus(interval_ns);
-                let missed_at = at.plus(self.round_trips.silence_ns(ballot.replica, config));
+                let usual_ns = self.round_trips.silence_ns(ballot.replica, config);
+                let missed_at = silence.began_at().plus(usual_ns);
                 self.heartbeat_at.min(question_at.max(missed_at))
             }
             _ => self.heartbeat_at,
@@ -412,9 +405,10 @@ impl Election {
         }
         let campaign_at = self.campaign_at.max(self.look_again_at);
         let next = match self.leader {
-            Some((ballot, at)) => {
+            Some((ballot, silence)) => {
                 // The others are told at once that this replica has lost its leader.
-                let lost_at = at.plus(self.patience_with_ns(ballot.replica, config));
+                let patience_ns = self.patience_with_ns(ballot.replica, config);
+                let lost_at = silence.began_at().plus(patience_ns);
                 match self.last_role {
                     Some(HeartbeatRole::Follower) => lost_at,
                     _ => campaign_at.max(lost_at),

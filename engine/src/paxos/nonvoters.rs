@@ -6,6 +6,7 @@ use crate::ids::{Incarnation, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Heartbeat, HeartbeatRole};
 use crate::paxos::election::disks::Progress;
 use crate::paxos::round_trips::RoundTrips;
+use crate::paxos::silence::Silence;
 
 #[derive(Clone, Debug, Default)]
 pub struct NonVoters {
@@ -17,9 +18,7 @@ pub struct NonVoters {
 /// What such a replica last said of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NonVoter {
-    at: Time,
-    /// Whether a pause of this replica has been taken off the silence since then.
-    is_excused: bool,
+    silence: Silence,
     /// It has been sent the slot that added it.
     was_told: bool,
     disk: Progress,
@@ -48,8 +47,7 @@ impl NonVoters {
         self.ever_heard.insert(from);
         let last = &mut self.heard[usize::from(from.0)];
         *last = Some(NonVoter {
-            at: now,
-            is_excused: false,
+            silence: Silence::since(now),
             was_told: false,
             disk: Progress::of(heartbeat),
             writes: last.is_none_or(|last| !last.disk.stands_still(heartbeat)),
@@ -64,19 +62,14 @@ impl NonVoters {
         if let Some(heard) = &mut self.heard[usize::from(voter.0)]
             && heard.incarnation == Some(incarnation)
         {
-            (heard.at, heard.is_excused) = (now, false);
+            heard.silence = Silence::since(now);
         }
     }
 
-    /// This replica has not run for so long. As with voters, each silence is excused only once.
+    /// This replica has not run for so long.
     pub fn on_pause(&mut self, gap_ns: u64) {
-        for heard in self
-            .heard
-            .iter_mut()
-            .flatten()
-            .filter(|heard| !heard.is_excused)
-        {
-            (heard.at, heard.is_excused) = (heard.at.plus(gap_ns), true);
+        for heard in self.heard.iter_mut().flatten() {
+            heard.silence.excuse(gap_ns);
         }
     }
 
@@ -94,7 +87,7 @@ impl NonVoters {
     /// What a replica that is still heard said last.
     pub fn get(&self, now: Time, config: &Config, replica: ReplicaId) -> Option<NonVoter> {
         let heard = self.heard[usize::from(replica.0)]?;
-        let is_fresh = now.since(heard.at) < config.timers.election_timeout_ns;
+        let is_fresh = heard.silence.ns(now) < config.timers.election_timeout_ns;
         (is_fresh && !config.voters.contains(replica)).then_some(heard)
     }
 
@@ -103,7 +96,8 @@ impl NonVoters {
     pub fn new_voters(&self, now: Time, config: &Config, round_trips: &RoundTrips) -> ReplicaSet {
         let is_new = |&voter: &ReplicaId| {
             let patience_ns = round_trips.timeout_ns(voter, config) + round_trips.cold_ns(voter);
-            self.heard[usize::from(voter.0)].is_some_and(|heard| now.since(heard.at) < patience_ns)
+            self.heard[usize::from(voter.0)]
+                .is_some_and(|heard| heard.silence.ns(now) < patience_ns)
         };
         config.voters.iter().filter(is_new).collect()
     }

@@ -6,15 +6,14 @@ use crate::config::{UNSYNCED_RECORD_BYTES, unsynced_with_promises_max};
 use crate::ids::{Lsn, Time};
 use crate::message::Record;
 use crate::output::Output;
+use crate::paxos::silence::Silence;
 
 #[derive(Clone, Debug)]
 pub struct Persist {
     appended: Lsn,
     durable: Lsn,
-    /// When the disk last completed something, or when the first record was appended while nothing was waiting.
-    progress_at: Time,
-    /// Whether that time was already extended once because this replica was suspended.
-    is_excused: bool,
+    /// Since the disk last completed something, or since the first record was appended while nothing was waiting.
+    silence: Silence,
     /// Records that are not durable yet, with the memory that each uses.
     unsynced: VecDeque<(Lsn, usize)>,
     unsynced_bytes: usize,
@@ -36,8 +35,7 @@ impl Persist {
         Persist {
             appended: last,
             durable: last,
-            progress_at: Time(0),
-            is_excused: false,
+            silence: Silence::since(Time(0)),
             unsynced: VecDeque::new(),
             unsynced_bytes: 0,
             unsynced_bytes_max,
@@ -48,7 +46,7 @@ impl Persist {
 
     pub fn append(&mut self, now: Time, record: Record, out: &mut Output) -> Lsn {
         if self.appended == self.durable {
-            self.progress_at = now;
+            self.silence = Silence::since(now);
         }
         self.appended = self.appended.next();
         let bytes = value_bytes(&record);
@@ -75,8 +73,7 @@ impl Persist {
         let news = durable > self.durable;
         if news {
             self.durable = durable;
-            self.is_excused = false;
-            self.progress_at = now;
+            self.silence = Silence::since(now);
             // At least one write has ended. Under a light load, its padding is most of the log.
             self.appended_bytes = self.appended_bytes.next_multiple_of(self.block_bytes);
             while let Some((lsn, bytes)) = self.unsynced.front().copied() {
@@ -90,10 +87,10 @@ impl Persist {
         news
     }
 
-    /// The disk may have been suspended with this replica. It is excused only once, or frequent pauses would hide that it hangs.
+    /// The disk may have been suspended with this replica.
     pub fn on_pause(&mut self, gap_ns: u64) {
-        if self.durable < self.appended && !std::mem::replace(&mut self.is_excused, true) {
-            self.progress_at = self.progress_at.plus(gap_ns);
+        if self.durable < self.appended {
+            self.silence.excuse(gap_ns);
         }
     }
 
@@ -132,12 +129,12 @@ impl Persist {
 
     /// Whether records have been waiting while the disk completed nothing for `stall_ns`.
     pub fn stalled(&self, now: Time, stall_ns: u64) -> bool {
-        self.durable < self.appended && now.since(self.progress_at) >= stall_ns
+        self.durable < self.appended && self.silence.ns(now) >= stall_ns
     }
 
     /// When [`Persist::stalled`] would become true.
     pub fn stall_at(&self, stall_ns: u64) -> Option<Time> {
-        (self.durable < self.appended).then(|| self.progress_at.plus(stall_ns))
+        (self.durable < self.appended).then(|| self.silence.began_at().plus(stall_ns))
     }
 }
 

@@ -16,6 +16,7 @@ use crate::output::PartForPeer;
 
 use super::log_extent::LogExtent;
 use super::round_trips::RoundTrips;
+use crate::paxos::silence::Silence;
 
 /// Nothing is retained for a peer after this many election timeouts without progress.
 const PIN_TIMEOUTS: u64 = 10;
@@ -66,10 +67,8 @@ struct Pin {
     peer: ReplicaId,
     /// The peer holds every slot up to this one, or will once its snapshot has arrived.
     slot: Slot,
-    /// When it last showed progress.
-    at: Time,
-    /// Whether a pause of this replica has been taken off the time since then.
-    is_excused: bool,
+    /// Since it last showed progress.
+    silence: Silence,
     since_bytes: u64,
     /// It still needs the snapshot, and not only the log after it.
     is_downloading: bool,
@@ -238,7 +237,7 @@ impl Retention {
             // What the peer has fetched meanwhile is not kept for it.
             let lacking_bytes = || self.log.bytes_from(pin.slot.next(), newest, appended_bytes);
             let longest = PIN_TIMEOUTS * round_trips.timeout_ns(pin.peer, config);
-            now.since(pin.at) < longest
+            pin.silence.ns(now) < longest
                 && (appended_bytes - pin.since_bytes <= bytes_max || lacking_bytes() <= bytes_max)
         });
         self.counters.pins_expired += (pinned - self.pins.len()) as u64;
@@ -278,15 +277,14 @@ impl Retention {
         let (snapshot, offset) = wanted.map_or((newest, 0), |wanted| (wanted, fetch.offset));
         match self.pins.iter_mut().find(|pin| pin.peer == to) {
             Some(pin) => {
-                (pin.at, pin.is_excused) = (now, false);
+                pin.silence = Silence::since(now);
                 pin.slot = pin.slot.max(snapshot.slot);
                 pin.is_downloading = true;
             }
             None => self.pins.push(Pin {
                 peer: to,
                 slot: snapshot.slot,
-                at: now,
-                is_excused: false,
+                silence: Silence::since(now),
                 since_bytes: appended_bytes,
                 is_downloading: true,
             }),
@@ -312,15 +310,15 @@ impl Retention {
             pin.is_downloading &= commit_index < pin.slot;
             if commit_index > pin.slot {
                 pin.slot = commit_index;
-                (pin.at, pin.is_excused) = (now, false);
+                pin.silence = Silence::since(now);
             }
         }
     }
 
-    /// This replica has not run for so long. That is excused only once, or frequent pauses would keep the log for a peer that is gone.
+    /// This replica has not run for so long.
     pub fn on_pause(&mut self, gap_ns: u64) {
-        for pin in self.pins.iter_mut().filter(|pin| !pin.is_excused) {
-            (pin.at, pin.is_excused) = (pin.at.plus(gap_ns), true);
+        for pin in &mut self.pins {
+            pin.silence.excuse(gap_ns);
         }
     }
 

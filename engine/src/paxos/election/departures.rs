@@ -25,11 +25,12 @@ impl Election {
         self.gone.insert(peer);
         // Its veto now ends sooner.
         self.look_again_at = now;
-        if let Some((ballot, at)) = self.leader
+        if let Some((ballot, silence)) = self.leader
             && ballot.replica == peer
             && ballot >= promised
         {
-            let missed_at = at.plus(self.round_trips.silence_ns(peer, config));
+            let usual_ns = self.round_trips.silence_ns(peer, config);
+            let missed_at = silence.began_at().plus(usual_ns);
             self.hasten_campaign(missed_at.max(now), config);
         } else {
             let candidates = self.candidates(now, promised, config);
@@ -48,7 +49,7 @@ impl Election {
         promised: Ballot,
         config: &Config,
     ) {
-        let has_ended = |(led, _): &mut (Ballot, Time)| led.replica == peer && *led <= ballot;
+        let has_ended = |(led, _): &mut (Ballot, _)| led.replica == peer && *led <= ballot;
         let Some((led, _)) = self.leader.take_if(has_ended) else {
             return;
         };
@@ -125,7 +126,8 @@ impl Election {
     /// When the next heartbeat of this peer is overdue.
     pub fn missed_at(&self, peer: ReplicaId, config: &Config) -> Option<Time> {
         let last = self.heard[usize::from(peer.0)].as_ref()?;
-        Some(last.at.plus(self.round_trips.silence_ns(peer, config)))
+        let usual_ns = self.round_trips.silence_ns(peer, config);
+        Some(last.silence.began_at().plus(usual_ns))
     }
 
     fn soon_after(&mut self, time: Time, config: &Config) -> Time {

@@ -11,7 +11,7 @@ impl Election {
         let timeout_ns = config.timers.election_timeout_ns;
         let works = |voter: &ReplicaId| {
             let last = self.heard[usize::from(voter.0)].as_ref();
-            last.is_none_or(|last| last.at.since(last.disk_worked_at) < timeout_ns)
+            last.is_none_or(|last| last.silence.began_at().since(last.disk_worked_at) < timeout_ns)
         };
         config.voters.iter().filter(works).collect()
     }

@@ -205,7 +205,7 @@ pub const BUGS: &[Bug] = &[
             "one_pause_of_the_leader_is_no_stall_of_its_disk",
         ),
         &[edit(
-            "engine/src/paxos/persist.rs",
+            "engine/src/paxos/silence.rs",
             "«!std::mem::replace(&mut self.is_excused, true)»",
             "true",
         )],
