@@ -31,7 +31,7 @@ pub mod references;
 pub mod repair;
 pub mod retention;
 pub mod round_trips;
-mod silence;
+pub mod silence;
 pub mod slot_rate;
 pub mod slots;
 pub mod tenure;

@@ -181,7 +181,10 @@ impl Replica {
         if let Some(download) = &mut self.download {
             download.on_pause(gap_ns);
         }
-        if let Role::Leader(leader) = &mut self.role {
+        if let Role::Candidate(candidate) = &mut self.role {
+            candidate.wait.excuse(gap_ns);
+            self.learner.on_pause(gap_ns);
+        } else if let Role::Leader(leader) = &mut self.role {
             leader.on_pause(gap_ns);
             // Its disk may have been suspended with it.
             let excused_until = now.plus(self.config.timers.election_timeout_ns);

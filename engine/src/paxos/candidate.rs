@@ -9,14 +9,15 @@ use crate::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot, Time};
 use crate::members::Members;
 use crate::message::{Confirmation, PROMISE_SLOTS_MAX, Promise, Value};
 use crate::paxos::references::References;
+use crate::paxos::silence::Silence;
 use crate::quorum::Quorums;
 
 /// A proposer in Phase 1, which runs once for all slots above the commit index.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     pub ballot: Ballot,
-    /// When this replica became a candidate, and from the announcement on, when it asked for promises.
-    pub since: Time,
+    /// The time since this replica became a candidate or, once it has announced that, since it asked for promises.
+    pub wait: Silence,
     /// When to ask the replicas again that have not answered.
     pub ask_at: Time,
     /// Whether this replica's own promise is durable. Only then does it ask the others, because a ballot must survive
@@ -61,7 +62,7 @@ impl Candidate {
     pub fn new(ballot: Ballot, now: Time) -> Candidate {
         Candidate {
             ballot,
-            since: now,
+            wait: Silence::since(now),
             ask_at: now,
             announced: false,
             successor_of: Confirmation::default(),
@@ -76,7 +77,7 @@ impl Candidate {
         if self.announced {
             self.ask_at
         } else {
-            self.since.plus(timers.disk_stall_ns)
+            self.wait.began_at().plus(timers.disk_stall_ns)
         }
     }
 

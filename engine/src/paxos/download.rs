@@ -28,7 +28,7 @@ pub struct Download {
     asked: u64,
     /// When to request missing parts again.
     retry_at: Time,
-    /// Since the last part arrived, or since the download began.
+    /// The time since the last part arrived, or since the download began.
     silence: Silence,
     transfer: TransferTime,
     /// Paused until the disk has caught up.

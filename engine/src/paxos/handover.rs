@@ -14,6 +14,7 @@ use crate::config::Config;
 use crate::ids::{Ballot, ReplicaId, Slot, Time};
 use crate::message::HeartbeatRole;
 use crate::paxos::election::{Election, keeps_up};
+use crate::paxos::silence::Silence;
 use crate::wire::client::TransferRefusal;
 
 /// A leader gives way to the preferred one after this time, and tries again after the same time.
@@ -31,8 +32,8 @@ pub struct Handover {
     pub is_asked: bool,
     /// Whether it is asked although commands are still open.
     pub is_urgent: bool,
-    /// When this stage began.
-    since: Time,
+    /// The time since this stage began.
+    wait: Silence,
 }
 
 impl Handover {
@@ -41,26 +42,31 @@ impl Handover {
             to,
             is_asked: false,
             is_urgent: false,
-            since: now,
+            wait: Silence::since(now),
         }
     }
 
     /// The successor is asked now.
     pub fn ask(&mut self, now: Time) {
         self.is_asked = true;
-        self.since = now;
+        self.wait = Silence::since(now);
+    }
+
+    /// This replica has not run for so long.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        self.wait.excuse(gap_ns);
     }
 
     /// Whether clients have been refused for so long that they had better send what is still open to the successor.
     pub fn is_held_up(&self, now: Time, timeout_ns: u64) -> bool {
-        !self.is_asked && now.since(self.since) / BACKLOG_TIMEOUTS_MAX >= timeout_ns
+        !self.is_asked && self.wait.ns(now) / BACKLOG_TIMEOUTS_MAX >= timeout_ns
     }
 
     /// Whether this stage takes too long. The others would have elected a new leader by then if this one had died. Until `chosen_at`,
     /// clients were still being answered: a full intake alone takes about that long.
     pub fn is_overdue(&self, now: Time, chosen_at: Time, timeout_ns: u64) -> bool {
-        let waited_ns = now.since(self.since.max(chosen_at));
-        waited_ns.max(now.since(self.since) / TIMEOUTS_MAX) >= timeout_ns
+        let waited_ns = now.since(self.wait.began_at().max(chosen_at));
+        waited_ns.max(self.wait.ns(now) / TIMEOUTS_MAX) >= timeout_ns
     }
 }
 
@@ -82,13 +88,15 @@ pub fn has_caught_up(
     present.any(|(replica, heartbeat)| replica == peer && heartbeat.commit_index >= commit_index)
 }
 
-/// Whether `peer` could soon lead instead of the leader of `ballot`, according to its last heartbeat.
+/// Whether `peer` could soon lead instead of the leader of `ballot`, according to its last heartbeat. Its disk has to be almost idle,
+/// unless it is known to carry the load.
 pub fn suits(
     peer: ReplicaId,
     election: &Election,
     now: Time,
     config: &Config,
     (ballot, expected): (Ballot, Slot),
+    carries_load: bool,
 ) -> Result<(), TransferRefusal> {
     let mut present = election.present(now, config);
     let heard = present.find(|(replica, _)| *replica == peer && !election.is_gone(peer));
@@ -101,7 +109,7 @@ pub fn suits(
         return Err(TransferRefusal::Unreachable);
     }
     let follows = heartbeat.role == HeartbeatRole::Follower && heartbeat.ballot == ballot;
-    if follows && keeps_up(heartbeat, config, expected) {
+    if follows && (carries_load || keeps_up(heartbeat, config, expected)) {
         Ok(())
     } else {
         Err(TransferRefusal::Behind)

@@ -75,8 +75,8 @@ pub struct Leader {
     pub yields_at: Time,
     /// Before this time, it does not hand over because of its disk or its links.
     pub excused_until: Time,
-    /// The last replica that was to take over and did not.
-    pub failed_successor: Option<ReplicaId>,
+    /// The replicas that were to take over and did not.
+    pub failed_successors: ReplicaSet,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -116,7 +116,7 @@ impl Leader {
             handover: None,
             yields_at: now.plus(YIELD_AFTER_NS),
             excused_until: now,
-            failed_successor: None,
+            failed_successors: ReplicaSet::EMPTY,
         }
     }
 
@@ -137,7 +137,14 @@ impl Leader {
 
     /// This replica was suspended, so there may be acknowledgements that it has not read yet.
     pub fn on_pause(&mut self, gap_ns: u64) {
+        // After an idle time, the wait began with the proposal.
+        if let Some(oldest) = self.in_flight.front() {
+            self.note_progress(oldest.proposed_at);
+        }
         self.progress_at = self.progress_at.plus(gap_ns);
+        if let Some(handover) = &mut self.handover {
+            handover.on_pause(gap_ns);
+        }
         self.throttle.on_pause(gap_ns);
         self.slowdown.on_pause(gap_ns);
         for peer in &mut self.peers {

@@ -1,6 +1,7 @@
 //! The learner: what is known to be chosen elsewhere, and how long this replica has been waiting for it.
 
 use crate::ids::{Ballot, Slot, Time};
+use crate::paxos::silence::Silence;
 
 #[derive(Clone, Debug)]
 pub struct Learner {
@@ -10,7 +11,7 @@ pub struct Learner {
     /// there are therefore chosen.
     by_leader: (Ballot, Slot),
     /// Since when this replica has been behind `known` without making progress.
-    behind_since: Option<Time>,
+    behind_since: Option<Silence>,
 }
 
 impl Learner {
@@ -34,7 +35,7 @@ impl Learner {
     pub fn observe_commit_index(&mut self, now: Time, commit_index: Slot, own: Slot) {
         self.known = self.known.max(commit_index);
         if self.known > own && self.behind_since.is_none() {
-            self.behind_since = Some(now);
+            self.behind_since = Some(Silence::since(now));
         }
     }
 
@@ -56,23 +57,31 @@ impl Learner {
 
     /// This replica's commit index has moved to `own`.
     pub fn progressed(&mut self, now: Time, own: Slot) {
-        self.behind_since = (self.known > own).then_some(now);
+        self.behind_since = (self.known > own).then_some(Silence::since(now));
+    }
+
+    /// This replica has not run for so long.
+    pub fn on_pause(&mut self, gap_ns: u64) {
+        if let Some(since) = &mut self.behind_since {
+            since.excuse(gap_ns);
+        }
     }
 
     /// How long this replica has been behind without making progress.
     pub fn behind_ns(&self, now: Time) -> u64 {
-        self.behind_since.map_or(0, |since| now.since(since))
+        self.behind_since.map_or(0, |since| since.ns(now))
     }
 
     /// Whether to fetch values that the stream should have brought.
     pub fn is_impatient(&self, now: Time, patience_ns: u64) -> bool {
         self.behind_since
-            .is_some_and(|since| now.since(since) >= patience_ns)
+            .is_some_and(|since| since.ns(now) >= patience_ns)
     }
 
     /// When [`Learner::is_impatient`] becomes true.
     pub fn impatient_at(&self, patience_ns: u64) -> Option<Time> {
-        self.behind_since.map(|since| since.plus(patience_ns))
+        self.behind_since
+            .map(|since| since.began_at().plus(patience_ns))
     }
 
     /// No replica that is heard holds more than `known`: the one that reported it is gone, or was wrong.

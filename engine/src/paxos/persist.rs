@@ -12,7 +12,7 @@ use crate::paxos::silence::Silence;
 pub struct Persist {
     appended: Lsn,
     durable: Lsn,
-    /// Since the disk last completed something, or since the first record was appended while nothing was waiting.
+    /// The time since the disk last completed something, or since the first record was appended while nothing was waiting.
     silence: Silence,
     /// Records that are not durable yet, with the memory that each uses.
     unsynced: VecDeque<(Lsn, usize)>,

@@ -67,7 +67,7 @@ struct Pin {
     peer: ReplicaId,
     /// The peer holds every slot up to this one, or will once its snapshot has arrived.
     slot: Slot,
-    /// Since it last showed progress.
+    /// The time since it last showed progress.
     silence: Silence,
     since_bytes: u64,
     /// It still needs the snapshot, and not only the log after it.

@@ -28,10 +28,14 @@ impl Replica {
         if leader.handover.is_some() {
             return Err(TransferRefusal::UnderWay);
         }
-        let place = |peer| (leader.ballot, self.expected_of(peer, 1));
-        let suits = |peer| match suits(peer, &self.election, now, &self.config, place(peer)) {
-            Ok(()) if self.lags(peer) => Err(TransferRefusal::Behind),
-            verdict => verdict,
+        let suits = |peer| {
+            let place = (leader.ballot, self.expected_of(peer, 1));
+            // Where disks are the limit, none is idle. One that keeps up will be idle once the open values are chosen.
+            let carries_load = self.carries_load(leader, peer);
+            match suits(peer, &self.election, now, &self.config, place, carries_load) {
+                Ok(()) if self.lags(peer) => Err(TransferRefusal::Behind),
+                verdict => verdict,
+            }
         };
         match to {
             Some(to) if to == self.config.replica => Err(TransferRefusal::Leads),
@@ -55,7 +59,7 @@ impl Replica {
                     (
                         is_on_time,
                         // Heartbeats don't show every obstacle, such as a log that is being repaired.
-                        leader.failed_successor != Some(*peer),
+                        !leader.failed_successors.contains(*peer),
                         is_preferred,
                         held,
                         Reverse(leader.latency_ns(*peer)),
@@ -150,8 +154,14 @@ impl Replica {
 
     /// The successor did not take over, so this leader goes on.
     pub(super) fn abandon_handover(&mut self) {
-        if let Role::Leader(leader) = &mut self.role {
-            leader.failed_successor = leader.handover.take().map(|handover| handover.to);
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(Handover { to, .. }) = leader.handover.take()
+        {
+            if leader.failed_successors.contains(to) {
+                // The others have had their turn, and get another.
+                leader.failed_successors = ReplicaSet::EMPTY;
+            }
+            leader.failed_successors.insert(to);
             let ballot = leader.ballot;
             self.counters.handovers_failed += 1;
             self.record_leader(ballot, Some(self.config.replica));
@@ -183,10 +193,14 @@ impl Replica {
 
     /// Whether the disk of a peer is idle, or keeps up with a load. One that hangs would interrupt the clients in vain.
     fn disk_works(&self, now: Time, leader: &Leader, peer: ReplicaId) -> bool {
+        self.carries_load(leader, peer) || owes_nothing(peer, &self.election, now, &self.config)
+    }
+
+    /// Whether values are being chosen, and a peer stores them as fast.
+    fn carries_load(&self, leader: &Leader, peer: ReplicaId) -> bool {
         let expected = self.expected_of(peer, 1);
         let has_load = expected < self.slots.commit_index();
         has_load && leader.acknowledged_by(peer) >= expected
-            || owes_nothing(peer, &self.election, now, &self.config)
     }
 
     /// Whether this leader will soon have to stop proposing or to step down, while the others choose values without its disk.
@@ -210,7 +224,7 @@ impl Replica {
             && could_elect
             && leader.in_flight_slots() > 0
             && leader.acknowledged_by(to) >= expected
-            && suits(to, election, now, config, (leader.ballot, expected)).is_ok()
+            && suits(to, election, now, config, (leader.ballot, expected), false).is_ok()
             && let Some(handover) = &mut leader.handover
         {
             handover.is_urgent = true;

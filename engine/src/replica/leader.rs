@@ -10,6 +10,7 @@ use crate::output::{LeaderEnd, Output};
 use crate::paxos::candidate::{Candidate, Phase1};
 use crate::paxos::election::Candidacy;
 use crate::paxos::leader::Leader;
+use crate::paxos::silence::Silence;
 
 use super::{Replica, Role};
 
@@ -80,7 +81,7 @@ impl Replica {
                 }
                 if from == self.config.replica && !candidate.announced {
                     candidate.announced = true;
-                    candidate.since = now;
+                    candidate.wait = Silence::since(now);
                 }
                 self.learner.observe_commit_index(
                     now,
@@ -402,10 +403,10 @@ impl Replica {
             let cold_ns = self.election.round_trips.longest_cold_ns(&self.config);
             self.learner.behind_ns(now) >= self.timeout_ns() + cold_ns
         } else if candidate.announced {
-            now.since(candidate.since) >= self.election.patience_ns(&self.config)
+            candidate.wait.ns(now) >= self.election.patience_ns(&self.config)
         } else {
             // Its own promise is not durable yet.
-            now.since(candidate.since) >= timers.disk_stall_ns
+            candidate.wait.ns(now) >= timers.disk_stall_ns
         };
         if hopeless {
             return self.step_down(now, LeaderEnd::Outvoted);

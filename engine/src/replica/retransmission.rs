@@ -52,7 +52,7 @@ impl Replica {
     ) {
         if let Role::Candidate(candidate) = &self.role
             && promised < candidate.ballot
-            && now.since(candidate.since) > self.election.round_trips.ns(peer)
+            && candidate.wait.ns(now) > self.election.round_trips.ns(peer)
         {
             self.repeat_prepare(peer, out);
         }

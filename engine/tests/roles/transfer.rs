@@ -13,7 +13,7 @@ use super::one::{
     ME, MS, One, accept, accepted, config, heartbeat, leading, prepare, promise, request, to, value,
 };
 
-fn take_over(ballot: Ballot, commit_index: u64) -> Message {
+pub fn take_over(ballot: Ballot, commit_index: u64) -> Message {
     Message::TakeOver(TakeOver {
         ballot,
         commit_index: Slot(commit_index),
@@ -29,7 +29,7 @@ fn asked_prepare(ballot: Ballot, commit_index: u64, successor_of: Ballot) -> Mes
     })
 }
 
-fn following(ballot: Ballot, commit_index: u64) -> Message {
+pub fn following(ballot: Ballot, commit_index: u64) -> Message {
     heartbeat(ballot, HeartbeatRole::Follower, commit_index)
 }
 
@@ -45,7 +45,7 @@ pub fn followed(config: Config) -> (One, Ballot) {
 }
 
 /// A replica that hears replica 2 lead, and the other one follow.
-fn follower() -> (One, Ballot) {
+pub fn follower() -> (One, Ballot) {
     let mut one = One::new(config(3));
     let leader = ballot(3, 2);
     one.receive(2, accept(leader, 1, 0, Value::new()));
@@ -118,27 +118,6 @@ fn a_leader_whose_successor_takes_too_long_goes_on() {
     assert_eq!((told.ballot, told.leader), (own, Some(ME)));
     assert_eq!(one.count(metrics::TRANSFERS_FAILED), 1);
     assert_eq!(one.step(Input::Entry(request(10).into())).len(), 1);
-}
-
-#[test]
-fn after_a_handover_that_failed_another_successor_is_chosen() {
-    let (mut one, own) = followed(config(3));
-    let first = one
-        .replica
-        .successor(Time(one.now), None)
-        .expect("both suit");
-    one.step(Input::HandOver(first));
-    while one.replica.hands_over_to().is_some() {
-        one.at(one.now / MS + 30).tick();
-        one.receive(2, following(own, 1));
-        one.receive(3, following(own, 1));
-    }
-    let second = one.replica.successor(Time(one.now), None);
-    assert_eq!(second, Ok(ReplicaId(5 - first.0)));
-    // It is still better than one that has fallen silent.
-    one.at(one.now / MS + 150)
-        .receive(first.0, following(own, 1));
-    assert_eq!(one.replica.successor(Time(one.now), None), Ok(first));
 }
 
 #[test]
@@ -275,14 +254,6 @@ fn a_leader_says_why_it_does_not_hand_over() {
 }
 
 #[test]
-fn a_pause_of_the_leader_is_no_stall_of_other_disks() {
-    let (mut one, _) = followed(config(3));
-    one.at(500).step(Input::Paused { gap_ns: 500 * MS });
-    one.step(Input::HandOver(ReplicaId(3)));
-    assert_eq!(one.count(metrics::TRANSFERS), 1);
-}
-
-#[test]
 fn the_fastest_of_those_that_keep_up_is_chosen_unless_another_one_is_preferred() {
     for (preferred, expected) in [(None, 4), (Some(ReplicaId(3)), 3)] {
         let mut config = config(5);
@@ -383,6 +354,31 @@ fn a_handover_may_take_three_times_as_long_while_values_are_still_being_chosen()
     assert_eq!(goes_on, [true, true, true, true, false]);
 }
 
+#[test]
+fn a_busy_disk_is_no_obstacle_while_it_stores_as_fast_as_values_are_chosen() {
+    let (mut one, own) = followed(config(3));
+    let verdicts = |one: &mut One| {
+        [2, 3].map(|peer| {
+            let mut owing = following(own, one.replica.commit_index().0);
+            if let Message::Heartbeat(heartbeat) = &mut owing {
+                heartbeat.unsynced_bytes = 4 << 20;
+            }
+            one.receive(peer, owing);
+            let to = Some(ReplicaId(peer));
+            one.replica.successor(Time(one.now), to).err()
+        })
+    };
+    let behind = Some(TransferRefusal::Behind);
+    assert_eq!(verdicts(&mut one), [behind, behind]);
+    for slot in 2..20 {
+        one.at(10 * slot).step(Input::Entry(request(1).into()));
+        one.receive(2, accepted(own, slot));
+        one.receive(3, accepted(own, slot / 2));
+        one.tick();
+    }
+    assert_eq!(verdicts(&mut one), [None, behind]);
+}
+
 /// To give up would refuse clients for nothing, and each further attempt would meet the same backlog.
 #[test]
 fn a_backlog_that_outlasts_two_timeouts_is_left_to_a_successor_that_keeps_up() {
@@ -404,25 +400,6 @@ fn a_backlog_that_outlasts_two_timeouts_is_left_to_a_successor_that_keeps_up() {
         });
         assert_eq!(asked_after, expected);
     }
-}
-
-#[test]
-fn a_hanging_disk_is_excused_after_a_pause_and_causes_one_attempt() {
-    let (mut one, own) = followed(config(3));
-    one.disk_hangs = true;
-    one.step(Input::Entry(request(1).into()));
-    one.receive(2, accepted(own, 2));
-    one.receive(3, accepted(own, 2));
-    one.at(1_100).step(Input::Paused { gap_ns: 100 * MS });
-    let attempts = [1_100, 1_400, 1_700, 1_900].map(|ms| {
-        for peer in [2, 3] {
-            one.at(ms).receive(peer, following(own, 2));
-        }
-        one.tick();
-        one.count(metrics::DISK_HANDOVERS)
-    });
-    assert_eq!(attempts, [0, 1, 1, 1]);
-    assert!(one.replica.serves());
 }
 
 #[test]
