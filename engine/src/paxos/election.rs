@@ -53,6 +53,8 @@ pub struct Election {
     look_again_at: Time,
     /// Peers whose processes are said to have ended, and that have not been heard since.
     gone: ReplicaSet,
+    /// When each peer last failed to send slots or a snapshot.
+    asked_in_vain_at: [Option<Time>; REPLICAS_MAX as usize + 1],
     /// Candidacies since a leader was last heard, or this replica had a value chosen.
     attempts: u32,
     /// Whether it has already waited for peers with more values since it last heard a leader.
@@ -99,6 +101,7 @@ impl Election {
             retired_until: Time(0),
             look_again_at: now,
             gone: ReplicaSet::EMPTY,
+            asked_in_vain_at: Default::default(),
             attempts: 0,
             has_given_way: false,
             last_role: None,
@@ -385,6 +388,10 @@ impl Election {
             }
             _ => self.heartbeat_at,
         }
+    }
+
+    pub fn heartbeat_sent_at(&self) -> Time {
+        self.heartbeat_sent_at
     }
 
     /// The others need to know something that should not wait for the next heartbeat.

@@ -197,6 +197,11 @@ impl Fetches {
             .is_some_and(|since| now.since(since) >= patience_ns)
     }
 
+    /// A snapshot has come in place of the slots, so those requests were not in vain.
+    pub fn note_snapshot(&mut self) {
+        self.unanswered_since = None;
+    }
+
     /// An answer that was wanted has come from a source this far away.
     pub fn count_answer(&mut self, now: Time, round_trip_ns: u64) {
         self.answers.note(now, round_trip_ns);

@@ -197,14 +197,17 @@ impl Replica {
         }
     }
 
-    /// Sends a request to the most suitable peer. Returns false if there is none, or if the only candidate does not
-    /// hear or never answers this replica while another peer has a snapshot of the missing slots.
+    /// Sends a request to the most suitable peer. Returns false if there is none, or if the candidates do not
+    /// hear or never answer this replica while another peer has a snapshot of the missing slots.
     fn ask(&mut self, now: Time, question: FetchRange, out: &mut Output) -> bool {
         let FetchRange {
             from,
             through,
             except,
         } = question;
+        if let Some(source) = except {
+            self.election.note_asked_in_vain(now, source);
+        }
         let best = |except| {
             self.election
                 .best_source(now, &self.config, from.previous(), through, except)
@@ -222,7 +225,7 @@ impl Replica {
                 return false;
             }
         }
-        let is_hopeless = except == Some(source) && self.fetches.is_hopeless(now, &self.config);
+        let is_hopeless = except.is_some() && self.fetches.is_hopeless(now, &self.config);
         if is_hopeless && from == self.slots.commit_index().next() {
             let held = from.previous();
             if self

@@ -371,6 +371,7 @@ impl Replica {
             self.slots.commit_index()
         );
         self.download = None;
+        self.fetches.note_snapshot();
         self.slots.install(slot, members);
         self.follow_voters(now);
         let appended = self.persist.appended_bytes();

@@ -177,6 +177,55 @@ fn the_only_one_with_the_slots_is_not_asked_in_vain_for_ever() {
     assert_eq!(asked.last(), Some(&set(&[3])));
 }
 
+#[test]
+fn nor_are_two_that_have_them_asked_in_turns_for_ever() {
+    let mut one = One::new(config(5));
+    while !one.replica.fetches_snapshot() {
+        assert!(one.now < 10_000 * MS, "no download begins");
+        for (peer, floor) in [(2, 1), (3, 1), (4, 80)] {
+            one.receive(peer, trimmed(floor));
+        }
+        one.at(one.now / MS + 50).tick();
+    }
+}
+
+/// With logs, with snapshots, and with both.
+#[test]
+fn a_third_source_is_asked_if_the_two_best_are_heard_and_never_answer() {
+    for floors in [[1, 1, 1], [70, 80, 90], [80, 90, 1]] {
+        let (mut one, mut sent) = (One::new(config(5)), Vec::new());
+        for _ in 0..400 {
+            for (peer, floor) in (2..).zip(floors) {
+                sent.extend(one.receive(peer, trimmed(floor)));
+            }
+            sent.extend(one.at(one.now / MS + 50).tick());
+        }
+        sent.retain(|each| matches!(each.message, Message::Fetch(_) | Message::FetchSnapshot(_)));
+        assert!(sent.iter().any(|each| each.to == set(&[2])), "{floors:?}");
+    }
+}
+
+#[test]
+fn a_request_that_a_snapshot_has_answered_was_not_in_vain() {
+    let mut one = One::new(config(3));
+    let wait = |one: &mut One, floor| {
+        for _ in 0..40 {
+            one.receive(2, trimmed(1));
+            one.receive(3, trimmed(floor));
+            one.at(one.now / MS + 50).tick();
+        }
+    };
+    // Nobody has a snapshot to ask for meanwhile.
+    for _ in 0..3 {
+        wait(&mut one, 1);
+    }
+    let members = Box::new(one.replica.members().clone());
+    let snapshot = crate::following::snapshot(50);
+    one.step(Input::SnapshotInstalled { snapshot, members });
+    wait(&mut one, 80);
+    assert_eq!(one.count(metrics::DOWNLOADS_BEGUN), 0);
+}
+
 /// As long as it lasts, the replica takes no snapshot of its own.
 #[test]
 fn a_download_without_a_first_part_ends_when_the_leader_has_sent_everything() {

@@ -1,10 +1,15 @@
 //! Whom a replica asks for what it lacks. A near peer is preferred, and then one that does not lead, since the leader has other work.
 
+use std::cmp::Reverse;
+
 use super::{Candidacy, Election, is_far_behind};
 use crate::config::Config;
 use crate::ids::{ReplicaId, ReplicaSet, Slot, Time};
 use crate::message::{Heartbeat, HeartbeatRole};
 use crate::paxos::round_trips::NEAR_NS;
+
+/// A source that has failed is remembered for so long, which is enough for all others to have their turn.
+const IN_VAIN_NS: u64 = 60_000_000_000;
 
 impl Election {
     /// The highest slot that any replica heard reports as chosen.
@@ -46,6 +51,8 @@ impl Election {
                 (
                     !self.gone.contains(*replica),
                     heartbeat.heard_from.contains(config.replica),
+                    // One lost packet must not leave all further ranges to a far peer.
+                    Reverse(except.and(self.failed_at(now, *replica))),
                     heartbeat.commit_index >= through,
                     self.is_near(now, config, *replica),
                     heartbeat.role != HeartbeatRole::Leader,
@@ -87,12 +94,22 @@ impl Election {
                 (
                     !self.gone.contains(*replica),
                     heartbeat.heard_from.contains(config.replica),
+                    Reverse(self.failed_at(now, *replica)),
                     self.is_near(now, config, *replica),
                     heartbeat.role != HeartbeatRole::Leader,
                     heartbeat.trim_floor,
                 )
             })
             .map(|(replica, _)| replica)
+    }
+
+    /// Those that have failed take turns behind all others. Otherwise two whose disks hang would be asked alternately, and a third never.
+    pub fn note_asked_in_vain(&mut self, now: Time, source: ReplicaId) {
+        self.asked_in_vain_at[usize::from(source.0)] = Some(now);
+    }
+
+    fn failed_at(&self, now: Time, source: ReplicaId) -> Option<Time> {
+        self.asked_in_vain_at[usize::from(source.0)].filter(|at| now.since(*at) < IN_VAIN_NS)
     }
 
     fn is_near(&self, now: Time, config: &Config, peer: ReplicaId) -> bool {
