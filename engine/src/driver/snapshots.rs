@@ -210,6 +210,10 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
             self.receive(now, incoming);
         }
         self.out.incoming = incoming;
+        // A refused part ends the download of the replica, which may have turned to a newer snapshot within the same turn.
+        if !self.replica.fetches_snapshot() {
+            self.receive(now, Incoming::Abandon);
+        }
         for part in self.out.parts.drain(..) {
             if !self.snapshots.serving.ask(part) {
                 self.snapshots.counters.parts_dropped += 1;
@@ -287,6 +291,9 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     fn receive(&mut self, now: Time, incoming: Incoming) {
         match incoming {
             Incoming::Begin(snapshot) => {
+                if self.snapshots.is_writing() {
+                    self.step(now, Input::SnapshotFailed);
+                }
                 self.snapshots.store.abandon();
                 self.stop_writing();
                 let reader = SnapshotReader::new(self.state.machine.empty());
