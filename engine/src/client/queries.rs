@@ -22,6 +22,8 @@ pub struct PendingQueries {
     paused_until: Option<Time>,
     /// The last time that answers came back, or when sending started, or starts again.
     waiting_since: Time,
+    /// When queries were last given up.
+    expired_at: Time,
     /// Since when replicas have said that they are not current, and none has answered.
     refused_since: Option<Time>,
 }
@@ -37,6 +39,7 @@ impl PendingQueries {
             repeated_below: first,
             paused_until: None,
             waiting_since: Time::default(),
+            expired_at: Time::default(),
             refused_since: None,
         }
     }
@@ -47,7 +50,10 @@ impl PendingQueries {
 
     pub fn submit(&mut self, now: Time, queries: Bytes, count: u32) -> CommandNumber {
         if self.runs.is_empty() {
-            self.wait_from(now);
+            // The time for which earlier ones waited in vain counts, or a short deadline would hide every silence.
+            let waited_ns = self.expired_at.since(self.waiting_since);
+            self.wait_from(Time(now.0.saturating_sub(waited_ns)));
+            self.expired_at = Time::default();
         }
         self.runs.append(now, queries, count)
     }
@@ -143,6 +149,7 @@ impl PendingQueries {
     /// The next queries whose deadline has passed. They are given up.
     pub fn expire(&mut self, now: Time, deadline_ns: u64) -> Option<(CommandNumber, u32)> {
         let (first, count) = self.runs.expire(now, deadline_ns)?;
+        self.expired_at = now;
         self.forget(first.plus(count));
         Some((first, count))
     }

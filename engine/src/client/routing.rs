@@ -199,6 +199,12 @@ impl Routing {
         self.reader = next.or(leader).unwrap_or(before);
     }
 
+    /// Two others that refuse would pass the queries to each other for ever, and the leader would never be asked.
+    pub fn read_from_leader_unless(&mut self, refuser: ReplicaId) {
+        let is_fit = |leader: &ReplicaId| *leader != refuser && self.connected.contains(*leader);
+        self.reader = self.leader.filter(is_fit).unwrap_or(self.reader);
+    }
+
     fn aim(&mut self, target: Option<ReplicaId>) -> bool {
         let changed = self.target != target;
         self.target = target;

@@ -108,6 +108,7 @@ impl Session {
         if matches!(self.phase, Phase::Closing { session: own, .. } if own == session) {
             self.phase = Phase::Over;
             self.runs.clear();
+            self.cursor = self.runs.next();
             self.events.push_back(Event::Closed);
         }
     }

@@ -174,7 +174,8 @@ impl Session {
             }
             Reason::NotLeader | Reason::NotCurrent if self.config.reads.is_for_any_replica() => {
                 // All those that are connected may belong to a minority.
-                if self.queries.on_not_current(now, self.config.retry_after_ns) {
+                let is_lost = self.queries.on_not_current(now, self.config.retry_after_ns);
+                if is_lost {
                     self.wishes_others = true;
                     self.routing.trust_all();
                     self.routing.trust_former_leaders();
@@ -186,6 +187,9 @@ impl Session {
                     self.routing.doubt(from);
                 }
                 self.ask_next(now);
+                if is_lost {
+                    self.routing.read_from_leader_unless(from);
+                }
                 self.queries.on_busy(now, unanswered.first, NOT_CURRENT_NS);
             }
             Reason::NotLeader => self.on_not_leader(now, from),

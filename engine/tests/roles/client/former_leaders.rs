@@ -62,3 +62,23 @@ fn not_current() -> ServerMessage {
         reason: Reason::NotCurrent,
     })
 }
+
+#[test]
+fn the_leader_is_asked_when_two_others_keep_refusing() {
+    let mut client = reading();
+    client.on_connected(Time(0), ReplicaId(3));
+    let mut asked = ReplicaId(2);
+    let refusals = (0..100).position(|nth| {
+        let refusal = ServerMessage::Unanswered(Unanswered {
+            token: TOKEN,
+            first: CommandNumber(1),
+            reason: Reason::NotCurrent,
+        });
+        client.on_message(Time(nth * 10 * MS), asked, refusal);
+        let now = Time((nth + 1) * 10 * MS);
+        client.tick(now);
+        (asked, _) = client.poll(now).expect("the pause is over");
+        asked == ReplicaId(1)
+    });
+    assert_eq!(refusals, Some(50));
+}

@@ -188,3 +188,22 @@ fn a_query_that_a_follower_has_dropped_says_nothing_about_the_leader() {
     client.tick(Time(500 * MS));
     assert_eq!(client.counters().retries, 0);
 }
+
+#[test]
+fn queries_that_expire_before_they_are_overdue_add_up_to_a_silence_and_idle_time_does_not() {
+    for reads in [ReadMode::Stale, ReadMode::Quorum] {
+        let mut client = opened(SessionConfig {
+            deadline_ns: 200 * MS,
+            ..config(reads)
+        });
+        let wishes = [1, 2, 3].map(|second| {
+            let now = Time(second * 1_000 * MS);
+            client.query(now, ONE, 1).unwrap();
+            sent(&mut client, now);
+            client.tick(now.plus(150 * MS));
+            client.tick(now.plus(200 * MS));
+            client.take_wish_for_others()
+        });
+        assert_eq!(wishes, [false, false, true], "{reads:?}");
+    }
+}
