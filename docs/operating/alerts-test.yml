@@ -11,7 +11,16 @@ tests:
       - {series: 'synod_stage_seconds_bucket{job="synod", instance="a", stage="persist", le="0.131072"}', values: '0x100'}
       - {series: 'synod_stage_seconds_bucket{job="synod", instance="a", stage="persist", le="0.262144"}', values: '0+10x100'}
       - {series: 'synod_stage_seconds_bucket{job="synod", instance="a", stage="persist", le="+Inf"}', values: '0+10x100'}
+      - {series: 'synod_snapshots_failed_total{job="synod", instance="a"}', values: '0+1x100'}
+      - {series: 'synod_snapshots_taken_total{job="synod", instance="a"}', values: '7x100'}
+      - {series: 'synod_snapshots_failed_total{job="synod", instance="b"}', values: '0+1x100'}
+      - {series: 'synod_snapshots_taken_total{job="synod", instance="b"}', values: '0+1x100'}
     alert_rule_test:
+      - eval_time: 5m
+        alertname: SynodSnapshotsFail
+        exp_alerts:
+          - exp_labels: {job: synod, instance: a, severity: warning}
+            exp_annotations: {summary: 'The replica at a finishes no snapshot, so its log grows'}
       - {eval_time: 1m, alertname: SynodNoLeader}
       - eval_time: 2m
         alertname: SynodNoLeader

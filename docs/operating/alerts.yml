@@ -31,11 +31,11 @@ groups:
         annotations:
           summary: The replica at {{ $labels.instance }} has no vote
       - alert: SynodLinkDown
-        expr: synod_links_up < synod_voters - 1
+        expr: synod_voters_unheard > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The replica at {{ $labels.instance }} is connected to {{ $value }} others only
+          summary: The replica at {{ $labels.instance }} does not hear {{ $value }} of the voters
       - alert: SynodBehind
         expr: max by (job) (synod_commit_index) - on (job) group_right () synod_commit_index > 10000
         for: 5m
@@ -55,6 +55,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of the replica at {{ $labels.instance }} takes more than 100 ms for a write
+      - alert: SynodSnapshotsFail
+        expr: increase(synod_snapshots_failed_total[1h]) > 2 and increase(synod_snapshots_taken_total[1h]) == 0
+        labels: {severity: warning}
+        annotations:
+          summary: The replica at {{ $labels.instance }} finishes no snapshot, so its log grows
       - alert: SynodClientsRefused
         expr: rate(synod_refused_busy_total[5m]) > 0
         for: 10m

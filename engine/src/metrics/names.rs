@@ -208,6 +208,8 @@ crate::define_metrics! {
     READMISSIONS_PROPOSED: Counter, Times;
     /// The replicas that vote.
     VOTERS: Gauge, Number;
+    /// Other voters that this replica has not heard for many heartbeats.
+    VOTERS_UNHEARD: Gauge, Number;
     /// Changes of who votes that this replica has learned of since it started.
     VOTER_CHANGES: Counter, Times;
     /// Messages ignored because they came from a disk that has been replaced.

@@ -114,6 +114,7 @@ impl Replica {
         report(metrics::SLOTS_UNREADABLE, own.slots_unreadable);
         report(metrics::READMISSIONS_PROPOSED, own.readmissions_proposed);
         report(metrics::VOTERS, self.config.voters.len() as u64);
+        report(metrics::VOTERS_UNHEARD, self.count_unheard() as u64);
         report(metrics::VOTER_CHANGES, own.voter_changes);
         report(metrics::FORMER_LIVES_IGNORED, own.former_lives_ignored);
         report(metrics::NEWCOMERS_REFUSED, own.newcomers_refused);

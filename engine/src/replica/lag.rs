@@ -30,6 +30,13 @@ impl Replica {
         quick >= self.config.quorums.connected()
     }
 
+    /// The voters that had been silent for long at the last heartbeat of this replica. One that is being readmitted is heard.
+    pub(super) fn count_unheard(&self) -> usize {
+        let at = self.election.heartbeat_sent_at();
+        let is_away = |peer: &ReplicaId| self.peer_commit_indexes.is_away(at, *peer, &self.config);
+        self.voting_peers().iter().filter(is_away).count()
+    }
+
     /// How far a peer is known to have come.
     pub(super) fn held_by(&self, peer: ReplicaId) -> Slot {
         let reported = self.peer_commit_indexes.reported(peer);

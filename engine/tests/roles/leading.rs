@@ -421,6 +421,24 @@ fn requests_wait_up_to_a_limit_in_bytes() {
 }
 
 #[test]
+fn a_voter_counts_as_unheard_whoever_else_is_heard() {
+    let (mut one, own) = One::established(config(3));
+    let incarnation = synod_engine::ids::Incarnation(7);
+    // Replica 4 has no vote.
+    let unheard = [(5_000, 4), (10_000, 3)].map(|(ms, peer)| {
+        one.at(ms)
+            .receive(2, heartbeat(own, HeartbeatRole::Follower, 1));
+        one.receive(
+            peer,
+            heartbeat(Ballot::ZERO, HeartbeatRole::Readmitting { incarnation }, 0),
+        );
+        one.tick();
+        one.count(metrics::VOTERS_UNHEARD)
+    });
+    assert_eq!(unheard, [1, 0]);
+}
+
+#[test]
 fn one_pause_of_the_leader_is_no_stall_of_its_disk() {
     let (mut one, _) = One::established(config(3));
     one.disk_hangs = true;
