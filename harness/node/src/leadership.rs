@@ -15,6 +15,8 @@ use crate::client_failure::failed;
 const TRANSFER_MAX: Duration = Duration::from_secs(5);
 /// The pause between two looks at who leads.
 const POLL: Duration = Duration::from_millis(5);
+/// The two replicas that a client calls first usually name the leader within this time.
+const INQUIRY_AFTER: Duration = Duration::from_millis(250);
 /// Followers tell a new leader within this time that they can take over.
 const REPORTED_WITHIN: Duration = Duration::from_secs(2);
 /// The pause between two requests to change the members.
@@ -69,6 +71,7 @@ pub async fn hand_over(
                 ))
                 .into());
             }
+            client.inquire();
             tokio::time::sleep(POLL).await;
             continue;
         }
@@ -82,6 +85,7 @@ pub async fn hand_over(
             }
             // What this client heard of the leader is out of date.
             Err(TransferRefusal::NotLeader) if Instant::now() < until => {
+                client.inquire();
                 tokio::time::sleep(POLL).await;
             }
             Err(refusal) => return Err(refused(leader, to, refusal)),
@@ -149,7 +153,11 @@ pub async fn change_members(
 
 /// Any replica says who leads, so that one which is down need not be waited for.
 async fn find_leader(client: &Client, until: Instant) -> anyhow::Result<ReplicaId> {
+    let began = Instant::now();
     loop {
+        if began.elapsed() >= INQUIRY_AFTER {
+            client.inquire();
+        }
         match client.leader() {
             Some(leader) => return Ok(leader),
             None if Instant::now() < until => tokio::time::sleep(POLL).await,
@@ -172,9 +180,8 @@ async fn replaced(client: &Client, leader: ReplicaId) {
 pub async fn with_added_members(config: ClientConfig) -> anyhow::Result<ClientConfig> {
     let client = Client::observe(config.clone()).map_err(failed)?;
     let until = Instant::now() + MEMBERS_MAX.min(config.deadline / 4);
-    while client.leader().is_none() && Instant::now() < until {
-        tokio::time::sleep(POLL).await;
-    }
+    // Without a leader, the listed ones are all that is known.
+    find_leader(&client, until).await.ok();
     let replicas = client.replicas();
     client.close().await;
     Ok(ClientConfig { replicas, ..config })

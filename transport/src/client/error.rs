@@ -23,7 +23,7 @@ pub enum ClientError {
         /// The result of the last attempt.
         detail: String,
     },
-    /// No replica will ever accept this client with its current configuration.
+    /// A replica refuses this client for a lasting reason, and no other could be reached. If others were only down, a later attempt may succeed.
     #[error("the cluster refuses this client: {detail}")]
     Refused {
         /// The reason given by the replica.

@@ -261,7 +261,38 @@ fn answer<T>(
 
 #[cfg(test)]
 mod tests {
+    use synod_engine::client::SessionConfig;
+    use synod_engine::ids::ReplicaSet;
+    use synod_engine::wire::client::ReadMode;
+
     use super::*;
+
+    #[test]
+    fn a_call_before_one_that_is_over_a_limit_may_have_been_executed() {
+        let session = Session::new(SessionConfig {
+            replicas: ReplicaSet::first(1),
+            token: 4,
+            reads: ReadMode::Quorum,
+            outstanding_max: 2,
+            request_bytes_max: 1_000,
+            retry_after_ns: 1,
+            resend_delay_ns: 0,
+            deadline_ns: 1,
+        });
+        let mut member = Member::new(session, 4);
+        let results = [1, 2].map(|number| {
+            let (waiting, result) = oneshot::channel();
+            member.calls.push_back((CommandNumber(number), waiting));
+            result
+        });
+        member.handle(Event::Failed(SessionError::OverLimit {
+            number: CommandNumber(2),
+            limit: 9,
+        }));
+        let errors = results.map(|mut result| result.try_recv().unwrap().unwrap_err());
+        let timed_out = errors.map(|error| matches!(error, ClientError::Timeout { .. }));
+        assert_eq!(timed_out, [true, false]);
+    }
 
     #[test]
     fn the_reply_to_a_call_does_not_keep_the_buffer_in_which_it_came() {

@@ -139,7 +139,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Finds the leader and opens a session. Fails at the deadline, or as soon as every replica has refused
+    /// Finds the leader and opens a session. Fails at the deadline, or as soon as the leader or every replica has refused
     /// this client for a lasting reason.
     pub async fn connect(config: ClientConfig) -> Result<Client, ClientError> {
         Client::join(Connections::open(config)?, false)?

@@ -23,7 +23,13 @@ impl Client {
         .await
     }
 
-    /// Asks `replica` to take a snapshot now. Its status shows when there is one.
+    /// Asks all replicas who leads, at most four times a second. A client that waits for no answer talks to only two, which may be
+    /// down or cut off from the others. So call this if [`Client::leader`] stays unknown, or names one that does not lead.
+    pub fn inquire(&self) {
+        self.shared().inquire();
+    }
+
+    /// Asks `replica` to take a snapshot now. Its status shows when there is one. A replica whose inbox is full drops the request, so repeat it if none comes.
     pub async fn snapshot(&self, replica: ReplicaId) -> Result<(), ClientError> {
         // Waits for a connection.
         self.status(replica).await?;

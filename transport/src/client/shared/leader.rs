@@ -96,6 +96,12 @@ impl Shared {
         });
     }
 
+    /// Asks all replicas who leads, although no session waits for an answer.
+    pub fn inquire(self: &Arc<Shared>) {
+        let now = self.now();
+        self.change(|core| core.doubt_leader(now, None));
+    }
+
     /// It is the turn of these connections to get a spare one, or a better one.
     pub fn take_spare(self: &Arc<Shared>) {
         self.change(|core| {

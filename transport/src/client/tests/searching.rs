@@ -92,6 +92,15 @@ fn another_replica_is_called_as_soon_as_the_leaders_port_refuses_a_packet() {
     assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
 }
 
+#[test]
+fn two_replicas_that_know_no_leader_are_not_the_last_word_for_who_inquires() {
+    let clients = connected_to_two();
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(2));
+    clients.inquire();
+    clients.drive(|_| {});
+    assert_eq!(*clients.sought().borrow(), ReplicaSet::first(5));
+}
+
 /// The answers may come to other connections of the process, or never.
 #[test]
 fn replicas_that_know_no_other_leader_yet_stay_connected_for_a_while() {
