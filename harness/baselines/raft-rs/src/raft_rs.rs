@@ -41,6 +41,7 @@ pub struct Flags {}
 pub struct RaftRs {
     node: RawNode<Store>,
     cache_bytes_max: usize,
+    unsynced_bytes_max: usize,
     durable: Lsn,
     /// The record of the newest term and vote.
     term_lsn: Lsn,
@@ -62,6 +63,8 @@ struct Pending {
     /// The ready is durable with this record.
     lsn: Lsn,
     number: u64,
+    /// Of its entries.
+    bytes: usize,
     messages: Vec<Message>,
 }
 
@@ -92,6 +95,7 @@ impl RaftRs {
         }
         let committed = self.node.raft.raft_log.committed;
         let entries = ready.take_entries();
+        let bytes = entries.iter().map(|entry| entry.data.len()).sum();
         let store = self.node.mut_store();
         // Before the entries: no record may be of a term that a restart would not know.
         if let Some(hard_state) = ready.hs()
@@ -108,10 +112,12 @@ impl RaftRs {
             out.choose(entry.data);
         }
         // The library holds back everything that a follower says. But the answer to a heartbeat proves only the term, and reads wait for it.
+        // Each answer also makes the leader send more, however, so a disk that hangs must hold them back.
         let mut messages = ready.take_persisted_messages();
         let may_leave = |message: &mut Message| {
             message.get_msg_type() == MessageType::MsgHeartbeatResponse
                 && self.term_lsn <= self.durable
+                && self.pending.iter().map(|it| it.bytes).sum::<usize>() < self.unsynced_bytes_max
         };
         for message in messages.extract_if(.., may_leave) {
             send(message, self.heartbeat_lane, out);
@@ -119,6 +125,7 @@ impl RaftRs {
         self.pending.push_back(Pending {
             lsn: out.appended(),
             number: ready.number(),
+            bytes,
             messages,
         });
         self.node.advance_append_async(ready);
@@ -180,6 +187,7 @@ impl Protocol for RaftRs {
         Ok(RaftRs {
             node,
             cache_bytes_max: config.limits.cache_bytes_max,
+            unsynced_bytes_max: config.limits.unsynced_bytes_max,
             durable,
             term_lsn: durable,
             pending: VecDeque::new(),

@@ -65,6 +65,26 @@ fn the_answer_to_a_heartbeat_waits_for_the_term_and_not_for_entries() {
     assert_eq!(turn(&mut raft, &[], out), [MessageType::MsgAppendResponse]);
 }
 
+#[test]
+fn a_follower_whose_disk_hangs_asks_for_no_more() {
+    let (mut raft, out) = (follower(Timers::default()), &mut Output::new(Lsn::ZERO));
+    let heartbeat = of_leader(MessageType::MsgHeartbeat, Vec::new());
+    turn(&mut raft, &[&heartbeat], out);
+    raft.durable(out.appended());
+    let answered = (1..=20).take_while(|&index| {
+        let entry = Entry {
+            index,
+            term: 1,
+            data: vec![0; 1 << 20].into(),
+            ..Entry::default()
+        };
+        let mut append = of_leader(MessageType::MsgAppend, vec![entry]);
+        (append.index, append.log_term) = (index - 1, u64::from(index > 1));
+        !turn(&mut raft, &[&append, &heartbeat], out).is_empty()
+    });
+    assert_eq!(answered.count(), 16);
+}
+
 /// Results name that time as `detection_ms`.
 #[test]
 fn timeouts_are_those_that_were_asked_for_even_if_heartbeats_are_rare() {
