@@ -56,6 +56,57 @@ fn a_ring_that_says_come_again_ends_no_replica() {
     }
 }
 
+#[test]
+#[ignore = "needs strace and root; see CONTRIBUTING.md"]
+fn a_sync_that_fails_at_the_end_or_at_the_start_has_the_exit_code_of_a_disk() {
+    const FAILING: [&str; 6] = [
+        "-f",
+        "-qq",
+        "-o",
+        "/dev/null",
+        "-e",
+        "inject=fsync,fdatasync:error=EIO:delay_enter=2s",
+    ];
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let config = std::fs::read_to_string(files.config(1)).expect("text");
+    let lines = config.lines().filter(|line| !line.starts_with("backend"));
+    let lines: Vec<_> = ["backend = \"blocking\""]
+        .into_iter()
+        .chain(lines)
+        .collect();
+    std::fs::write(files.config(1), lines.join("\n")).expect("written");
+    let replica = files.start(1, true);
+    assert_eq!(files.client(&["put", "key", "value"]).code, Some(0));
+    let pid = replica.id().as_raw_nonzero().to_string();
+    let tracer = Command::new("strace")
+        .args(FAILING)
+        .args(["-p", &pid])
+        .spawn();
+    let mut tracer = tracer.expect("strace starts");
+    wait_until("strace never attaches", || {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("it runs");
+        let status =
+            |thread: std::fs::DirEntry| std::fs::read_to_string(thread.path().join("status")).ok();
+        threads
+            .flatten()
+            .filter_map(status)
+            .all(|status| !status.contains("TracerPid:\t0\n"))
+    });
+    files.client(&["--deadline-ms", "500", "put", "key", "unanswered"]);
+    assert_eq!(replica.stop(), Some(3));
+    tracer.wait().expect("our child");
+    let mut start = Command::new("strace");
+    start.args(FAILING).arg(env!("CARGO_BIN_EXE_synod"));
+    start
+        .args(["replica", "--exit-with-parent", "--config"])
+        .arg(files.config(1));
+    assert_eq!(
+        start.output().expect("strace starts").status.code(),
+        Some(3)
+    );
+}
+
 const DISK_BYTES: u64 = 256 << 20;
 const VALUE_BYTES: usize = 30_000;
 

@@ -20,7 +20,9 @@ pub enum IdentityError {
         path: PathBuf,
         source: std::io::Error,
     },
-    #[error("{path} holds no valid {what}: {detail} (`synod certs` makes new files)")]
+    #[error(
+        "{path} holds no valid {what}: {detail} (copy it again, or move it away and make a new one with `synod certs`)"
+    )]
     Pem {
         path: PathBuf,
         what: &'static str,
@@ -30,7 +32,9 @@ pub enum IdentityError {
         "the key in {key} does not belong to the certificate in {certificate}: use the two files that were made together"
     )]
     KeyMismatch { certificate: PathBuf, key: PathBuf },
-    #[error("the key in {key} cannot be used: {detail} (`synod certs` makes new files)")]
+    #[error(
+        "the key in {key} cannot be used: {detail} (copy it again, or move it away and make a new one with `synod certs`)"
+    )]
     Key { key: PathBuf, detail: String },
     #[error(
         "the certificate in {certificate} is not for {name}: use the file made for it with this cluster's CA"
@@ -55,8 +59,8 @@ pub enum IdentityError {
     #[error("cannot make a certificate for {name}: {detail}")]
     Make { name: String, detail: String },
     #[error(
-        "{path} can be read by others (mode {mode:03o}): chmod 600 {path}; if others may have read it, make a new key \
-         (`synod certs --renew --new-keys`) and revoke the old one"
+        "{path} can be read by others (mode {mode:03o}): chmod 600 {path}; if others may have read it, replace it \
+         (`synod certs --out DIR --renew --only WHO --new-keys`) and revoke the old one, or change the authority if it is that one's key"
     )]
     KeyOpen { path: PathBuf, mode: u32 },
     #[error(

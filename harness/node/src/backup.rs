@@ -135,7 +135,7 @@ pub fn restore(file: &Path, config: &Path) -> anyhow::Result<Label> {
     made.map_err(|error| {
         let remedy = match error {
             OpenError::AlreadyInitialised { .. } => "; name another directory as `data`",
-            OpenError::Remains { .. } => "; remove the directory, and restore again",
+            OpenError::Remains { .. } => "; remove the directory only if an interrupted restore has left it, and otherwise name another one as `data`",
             _ => "",
         };
         usage(format!("{error}{remedy}"))

@@ -89,7 +89,7 @@ impl<N: DirectNode + Send + 'static> DirectLoop<N> {
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
         match &ended {
             // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
-            Ok(Ending::Retired) => runtime.block_on(self.node.close()),
+            Ok(Ending::Retired) => runtime.block_on(self.node.close())?,
             Ok(Ending::AtOnce) => {}
             Err(why) => runtime.block_on(self.node.abandon(why)),
         }
@@ -307,7 +307,9 @@ mod tests {
             true
         }
 
-        async fn close(self) {}
+        async fn close(self) -> anyhow::Result<()> {
+            Ok(())
+        }
     }
 
     impl DirectNode for Counting {

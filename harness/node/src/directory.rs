@@ -2,9 +2,10 @@
 
 use std::net::TcpListener;
 
+use rustix::io::Errno;
 use synod_engine::config::BATCH_BYTES_CEILING;
 use synod_engine::ids::{Incarnation, ReplicaId, ReplicaSet};
-use synod_process::failure::usage;
+use synod_process::failure::{DiskFailed, usage};
 use synod_process::open_files;
 use synod_process::random::random_u64;
 use synod_storage::OpenError;
@@ -140,7 +141,18 @@ pub fn not_opened(config: &ReplicaConfig, error: &OpenError) -> anyhow::Error {
 
 /// `flag` is the one that asks for a new directory.
 fn refused(error: &OpenError, flag: &str) -> anyhow::Error {
-    usage(format!("{error}{}", remedy(error, flag)))
+    unusable(error, &remedy(error, flag))
+}
+
+/// A disk that fails has its own exit code, at a start as at any other time.
+pub fn unusable(error: &OpenError, remedy: &str) -> anyhow::Error {
+    let text = format!("{error}{remedy}");
+    match error {
+        OpenError::Io { source, .. } if Errno::from_io_error(source) == Some(Errno::IO) => {
+            DiskFailed(text).into()
+        }
+        _ => usage(text),
+    }
 }
 
 /// What the error itself does not say.
@@ -152,7 +164,7 @@ fn remedy(error: &OpenError, flag: &str) -> String {
                 .to_owned()
         }
         OpenError::AlreadyInitialised { .. } => {
-            format!("; start the replica without {flag}, or name another directory as `data`")
+            format!("; start the replica without {flag}")
         }
         OpenError::IdentityDamaged { .. } | OpenError::Remains { .. } => {
             format!("; {}", synod_storage::READMISSION)
@@ -161,9 +173,10 @@ fn remedy(error: &OpenError, flag: &str) -> String {
         OpenError::WrongMachine { .. } => {
             "; go back to the former state machine, or name another directory as `data`".to_owned()
         }
-        OpenError::WrongFounders { found, .. } => format!(
+        OpenError::WrongFounders { found, expected, .. } => format!(
             " (by default all of [peers]); write `founders = {found}` above [peers], and change the members only with \
-             `synod admin`; if {found} was a mistake, remove the directory and start the replica with --readmit"
+             `synod admin`; only if the other replicas have the data and run with `founders = {expected}`, remove the \
+             directory and start this one with --readmit"
         ),
         OpenError::Io { .. }
         | OpenError::Locked { .. }

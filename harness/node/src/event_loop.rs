@@ -51,8 +51,8 @@ pub trait Node {
         true
     }
 
-    /// Tells peers and clients that this replica goes, and gives its resources back.
-    fn close(self) -> impl Future<Output = ()>;
+    /// Tells peers and clients that this replica goes, and gives its resources back. Fails if the last writes do.
+    fn close(self) -> impl Future<Output = anyhow::Result<()>>;
 
     /// The same after a failure, without anything more for the disk.
     fn abandon(self, _why: &anyhow::Error) -> impl Future<Output = ()>
@@ -117,7 +117,7 @@ impl<N: Node> EventLoop<N> {
         let ended = self.serve_and_retire(stop).await;
         match &ended {
             // Nothing is owed to the disk that anyone was told about. Peers and clients learn at once that we are gone.
-            Ok(()) => self.node.close().await,
+            Ok(()) => self.node.close().await?,
             Err(why) => self.node.abandon(why).await,
         }
         ended

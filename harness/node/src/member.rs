@@ -25,7 +25,7 @@ use crate::budget::MemoryBudget;
 use crate::catch_up_watch::CatchUpWatch;
 use crate::clock::Clock;
 use crate::direct_loop::DirectNode;
-use crate::directory::{check_values, lacks_backup, not_opened};
+use crate::directory::{check_values, lacks_backup, not_opened, unusable};
 use crate::event_loop::{Node, Opened, RETIRE_MIN};
 use crate::exposition::{self, Scrapes};
 use crate::late_notice::LateNotice;
@@ -168,7 +168,9 @@ fn read_disk<M: StateMachine>(
     storage.pending_bytes_max = config.engine.wal_pending_bytes_max();
     let data = DataDirectory::open(storage).map_err(|error| not_opened(config, &error))?;
     let value_bytes_max = check_values(config, data.segment_bytes())?;
-    let mut snapshots = data.open_snapshots().map_err(usage)?;
+    let mut snapshots = data
+        .open_snapshots()
+        .map_err(|error| unusable(&error, ""))?;
     let restored = snapshots.restore(|info, parts| restore(machine.empty(), info, parts));
     for note in snapshots.operator_log().take() {
         tracing::warn!("{note}");
@@ -205,7 +207,7 @@ fn read_disk<M: StateMachine>(
                 slot_max: hole.carried.slot_max,
             }),
         })
-        .map_err(usage)?;
+        .map_err(|error| unusable(&error, ""))?;
     if lacks_snapshot && report.on_disk.last == Lsn::ZERO {
         return Err(lacks_backup(config));
     }
@@ -320,16 +322,15 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         !self.is_retiring || !hands_over && !successor_is_unknown
     }
 
-    async fn close(self) {
+    async fn close(self) -> anyhow::Result<()> {
         let (wal, _notice) = self.close_all_but_wal(WAITS_FOR_DISK.to_owned()).await;
-        match wal.finish(FINISH_MAX) {
-            Ok(true) => {}
-            Ok(false) => tracing::warn!(
+        if !wal.finish(FINISH_MAX)? {
+            tracing::warn!(
                 "the disk has not finished the last writes, or has no room to say so: the next start takes the log as after \
                  a crash"
-            ),
-            Err(error) => tracing::error!("{error}"),
+            );
         }
+        Ok(())
     }
 
     /// The error is only reported when the disk has finished, so the notice has it too.

@@ -473,8 +473,9 @@ impl<P: Protocol, M: StateMachine> Node for Replica<P, M> {
         self.protocol.woken()
     }
 
-    async fn close(self) {
+    async fn close(self) -> anyhow::Result<()> {
         self.network.close().await;
         drop(self.wal);
+        Ok(())
     }
 }
