@@ -187,10 +187,7 @@ impl Layout {
 
     /// Part of the results.
     pub fn write_json<T: serde::Serialize>(&self, name: &str, value: &T) -> anyhow::Result<()> {
-        let path = self.results.join(name);
-        let mut text = serde_json::to_string_pretty(value)?;
-        text.push('\n');
-        std::fs::write(&path, text).with_context(|| format!("{}: not written", path.display()))
+        synod_records::file::write(&self.results.join(name), value)
     }
 
     pub fn load_config(&self) -> PathBuf {

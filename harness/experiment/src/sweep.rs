@@ -71,10 +71,10 @@ pub fn run(arguments: &SweepArguments) -> anyhow::Result<()> {
     let systems =
         SystemsUnderTest::find(&matrix, &programs, arguments.places.inventory.as_deref())?;
     let directory = make_folder(&path).map_err(|error| usage(format!("--out: {error:#}")))?;
-    toml_file::write(&directory.join(MATRIX), &matrix)?;
     if arguments.places.inventory.is_some() {
         output::write_whole(&directory.join(INVENTORY), &machines)?;
     }
+    toml_file::write(&directory.join(MATRIX), &matrix)?;
     let runner = MatrixRunner {
         matrix: &matrix,
         kind: Kind::Sweep,

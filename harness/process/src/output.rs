@@ -67,6 +67,14 @@ pub fn write_whole(path: &Path, content: &str) -> anyhow::Result<()> {
         .map_err(|error| usage(format!("{}: cannot be written: {error}", path.display())))
 }
 
+/// How the name of a file begins until it is whole.
+const PARTIAL: &str = ".synod-";
+
+/// Whether this is the name of what [`write_whole`] leaves if its process is killed.
+pub fn is_partial(name: &std::ffi::OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(PARTIAL.as_bytes())
+}
+
 fn replace(path: &Path, content: &str) -> io::Result<()> {
     let directory = match path.parent() {
         Some(directory) if !directory.as_os_str().is_empty() => directory,
@@ -74,7 +82,7 @@ fn replace(path: &Path, content: &str) -> io::Result<()> {
     };
     std::fs::create_dir_all(directory)?;
     let mut partial = tempfile::Builder::new()
-        .prefix(".synod-")
+        .prefix(PARTIAL)
         .permissions(std::fs::Permissions::from_mode(0o666))
         .tempfile_in(directory)?;
     partial.write_all(content.as_bytes())?;

@@ -71,8 +71,7 @@ fn words(message: &str) -> String {
 pub fn write<T: Serialize>(path: &Path, value: &T) -> anyhow::Result<()> {
     let text = toml::to_string(value)
         .map_err(|error| anyhow::anyhow!("{}: cannot be encoded: {error}", path.display()))?;
-    std::fs::write(path, text)
-        .map_err(|error| anyhow::anyhow!("{}: cannot be written: {error}", path.display()))
+    crate::output::write_whole(path, &text)
 }
 
 #[cfg(test)]

@@ -39,17 +39,19 @@ impl Plan {
         }
         let mut layout = match &self.network {
             None => Layout::prepare(&self.place())?,
-            Some(network) => {
+            Some(_) => {
                 let ids = (1..=self.replicas).map(ReplicaId);
                 let address = |id: ReplicaId| (Host::Replica(id.0).address(), PORT).into();
                 let addresses = ids.map(|id| (id, address(id))).collect();
-                let layout = Layout::prepare_at(&self.place(), addresses)?;
-                output::write_whole(&layout.results.join(names::NETWORK), &network.text)?;
-                layout
+                Layout::prepare_at(&self.place(), addresses)?
             }
         };
         layout.disk_speed = self.disk_speed(&layout.data);
+        // A sweep that goes on knows its own runs by this file, so it comes first.
         toml_file::write(&layout.results.join(names::CONFIGURATION), self)?;
+        if let Some(network) = &self.network {
+            output::write_whole(&layout.results.join(names::NETWORK), &network.text)?;
+        }
         toml_file::write(&layout.load_config(), &self.load_file(&layout))?;
         for (id, _) in &layout.addresses {
             toml_file::write(

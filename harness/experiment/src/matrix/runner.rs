@@ -256,10 +256,9 @@ impl MatrixRunner<'_> {
     fn remove_interrupted(&self, path: &Path, name: &str) -> anyhow::Result<()> {
         reclaim_data(path, self.data.as_deref())?;
         let cannot = || format!("{}: cannot be removed", path.display());
-        let empty = std::fs::read_dir(path)
-            .with_context(cannot)?
-            .next()
-            .is_none();
+        let empty = std::fs::read_dir(path).with_context(cannot)?.all(|entry| {
+            entry.is_ok_and(|entry| synod_process::output::is_partial(&entry.file_name()))
+        });
         anyhow::ensure!(
             empty || is_plan_of(&path.join(names::CONFIGURATION), name),
             "{}: is not a run of this sweep; move it away",

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use anyhow::Context;
 use synod_cluster::folder::Executable;
 use synod_process::failure::usage;
+use synod_process::output::write_whole;
 
 /// In the folder of a sweep, a line for each program that it has measured: its hash and its name.
 const HASHES: &str = "uncommitted-build.txt";
@@ -39,7 +39,7 @@ pub fn expect_same_programs<'a>(
             }
         }
     }
-    std::fs::write(&path, lines).with_context(|| path.display().to_string())
+    write_whole(&path, &lines)
 }
 
 #[cfg(test)]
