@@ -162,6 +162,8 @@ fn hosts_are_changed_whatever_became_of_them() {
     let inventory = inventory.replacen("connection = \"local\"", &by_ssh, 1);
     std::fs::write(path, inventory).expect("written");
     lab.done(&["replace", "a", "d"]);
+    lab.write(&["a", "b", "c", "d"]);
+    assert!(lab.cluster(&["add", "a"]).complaint().contains("delete it"));
     lab.write(&["b", "c", "d"]);
 
     // As if another build had set host b up.
@@ -189,6 +191,11 @@ fn hosts_are_changed_whatever_became_of_them() {
     }
     lab.done(&["remove", "b"]);
     assert!(lab.has_files("b"), "it is somebody else's by now");
+    assert!(
+        lab.cluster(&["add", "b"])
+            .complaint()
+            .contains("another `data`")
+    );
 
     lab.write(&["c"]);
     let unfinished = lab.cluster(&["down"]);
@@ -203,6 +210,51 @@ fn hosts_are_changed_whatever_became_of_them() {
     assert!(!lab.has_files("c") && !lab.has_files("d"));
     lab.write(&["b"]);
     lab.done(&["down", "--force"]);
+}
+
+#[test]
+fn a_running_cluster_passes_its_check_and_files_that_were_cut_short_are_in_nobodys_way() {
+    let _turn = one_at_a_time();
+    let lab = Lab {
+        directory: directory(),
+        port: free_port(),
+    };
+    lab.write(&["a", "b"]);
+    lab.done(&["up"]);
+    let checked = lab.done(&["check"]).stdout;
+    assert!(checked.contains("probably by its replica"), "{checked}");
+    let empty = |file| std::fs::write(lab.directory.path().join(file), "").expect("written");
+    lab.done(&["kill", "a"]);
+    empty("a/synod-lab/replica-1.pid");
+    lab.done(&["restart", "a"]);
+    empty("lab.state/state.json");
+    empty("lab.state/.synod-half");
+    assert!(lab.cluster(&["down"]).complaint().contains("down --force"));
+    lab.done(&["down", "--force"]);
+    assert!(!lab.has_files("a") && !lab.has_files("b"));
+}
+
+#[test]
+fn a_host_that_has_lost_its_disk_returns_as_the_error_says() {
+    let _turn = one_at_a_time();
+    let lab = Lab {
+        directory: directory(),
+        port: free_port(),
+    };
+    lab.write(&["a", "b", "c"]);
+    lab.done(&["up"]);
+    lab.done(&["kill", "b"]);
+    std::fs::remove_dir_all(lab.directory.path().join("b/synod-lab/replica-2")).expect("removed");
+    let refused = lab.cluster(&["restart", "b"]);
+    assert!(
+        refused.complaint().contains("`synod cluster remove b`"),
+        "{}",
+        refused.stderr
+    );
+    lab.done(&["remove", "b"]);
+    lab.done(&["add", "b"]);
+    assert_eq!(lab.replicas().len(), 3);
+    lab.done(&["down"]);
 }
 
 #[test]

@@ -158,8 +158,8 @@ interrupted while the replica catches up, repeat it.";
 
 const REMOVE_NOTES: &str = "\
 The cluster goes on working, and a leader hands over first. A replica is only removed if enough of the others are connected and\n\
-can write. Of a host that cannot be reached only the votes go; `synod cluster down` cleans it up when it is back, as long as the\n\
-inventory lists it. If the host was reached, remove it from the inventory afterwards.";
+can write. Of a host that cannot be reached only the votes go: delete the cluster's folder there when it is back.\n\
+Remove the host from the inventory afterwards.";
 
 const CLUSTER_EXAMPLES: &str = "\
 An inventory, cluster.toml:\n\

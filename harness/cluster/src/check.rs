@@ -164,7 +164,10 @@ async fn certificates(
 fn findings(host: &Examined) -> Vec<Finding> {
     let mut findings = Findings::of(&host.entry);
     findings.facts(&host.facts);
-    findings.ports(&host.server.taken);
+    match host.certificates.is_empty() {
+        true => findings.ports(&host.server.taken),
+        false => findings.ports_of_cluster(&host.server.taken),
+    }
     findings.clock(&host.clock);
     findings.certificates(&host.certificates);
     findings.into_list()
@@ -178,6 +181,8 @@ async fn measure_paths(
 ) -> (Vec<HostReport>, Vec<Path>) {
     let places: BTreeMap<SocketAddr, String> = hosts
         .iter()
+        // Whoever has that port does not answer, which says nothing about the path.
+        .filter(|host| !host.server.taken.contains(&host.entry.ports[0]))
         .map(|host| {
             (
                 SocketAddr::new(host.entry.address, host.entry.ports[0]),

@@ -74,8 +74,8 @@ pub async fn run(
                 let cluster = started.cluster.clone();
                 async move {
                     folder.expect_ours(&cluster).await?;
-                    fetch(&folder, &to, wal).await?;
-                    describe_host(&folder, &to).await
+                    let fetched = fetch(&folder, &to, wal).await;
+                    fetched.and(describe_host(&folder, &to).await)
                 }
             });
             if let Err(error) = all(fetched.await) {
@@ -97,7 +97,13 @@ async fn fetch(folder: &Folder, to: &Path, wal: bool) -> anyhow::Result<()> {
          ! -name '*.key' ! -name '*.pem' ! -name '*.pid' | tar -cSf - -T - || [ $? = 1 ]";
     // 1 says that a file changed while it was read, as the log of a running replica does.
     let depth = if wal { "1" } else { "0" };
-    unpack(folder, SCRIPT, &[folder.path(), depth], to).await
+    let unpacked = unpack(folder, SCRIPT, &[folder.path(), depth], to).await;
+    unpacked.map_err(|error| match wal && format!("{error:#}").contains("No such file") {
+        true => anyhow::anyhow!(
+            "{error:#} (a replica under load renames and removes its files: stop the load first)"
+        ),
+        false => error,
+    })
 }
 
 /// Runs a script that prints an archive, and unpacks that into `to`.

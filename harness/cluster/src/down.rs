@@ -27,7 +27,10 @@ struct Going {
 
 /// Works without a state as well, so that whatever was left by whatever accident goes.
 pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::Result<()> {
-    let started = state.read()?;
+    let started = match force {
+        true => state.read().unwrap_or_default(),
+        false => state.read()?,
+    };
     let unlisted = started
         .as_ref()
         .filter(|_| !force)

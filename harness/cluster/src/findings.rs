@@ -225,6 +225,19 @@ impl<'a> Findings<'a> {
         }
     }
 
+    /// The same on a host where the cluster is up.
+    pub fn ports_of_cluster(&mut self, taken: &[u16]) {
+        for port in taken {
+            let what = format!(
+                "UDP port {port} is in use, probably by its replica, so no round trip to it was measured"
+            );
+            self.warn(
+                what,
+                "`synod cluster status` shows whether that replica runs",
+            );
+        }
+    }
+
     pub fn clock(&mut self, clock: &ClockOffset) {
         let surely = clock.offset_ms.abs() - clock.uncertainty_ms;
         if surely > CLOCK_OFFSET_MS_WARN {

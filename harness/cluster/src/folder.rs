@@ -119,7 +119,7 @@ impl Folder {
             if [ ! -d \"$1\" ]; then echo \"$1 is not a directory there: make it, or correct \\`data\\` in the inventory\" >&2; exit 1; fi; \
             if [ ! -w \"$1\" ]; then echo \"$1 cannot be written by $(id -un): change its owner, or ssh.user\" >&2; exit 1; fi; \
             if ! fits \"$1\"; then echo \"$1 can be written by everybody there: make it sticky (chmod +t) or its owner's (chmod o-w), or choose another \\`data\\`\" >&2; exit 1; fi; \
-            if [ -e \"$0\" ] || [ -L \"$0\" ]; then echo \"$0 exists already: \\`synod cluster down\\` removes what was left of a cluster\" >&2; exit 1; fi; \
+            if [ -e \"$0\" ] || [ -L \"$0\" ]; then echo \"$0 exists already: \\`synod cluster down\\` ends that cluster on all hosts and removes its data\" >&2; exit 1; fi; \
             umask 077; mkdir \"$0\" && { printf '%s\\n' \"$2\" > \"$0/owner\" && mkdir \"$0/bin\" || { rm -f \"$0/owner\"; rmdir \"$0\"; exit 1; }; }";
         let folder = self.clone();
         let owner = Owner::new(purpose, &self.host.who).line()?;

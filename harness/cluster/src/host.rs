@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use synod_process::failure::one_line;
-use tokio::io::{AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
@@ -236,11 +236,20 @@ impl Host {
         self.succeeded(&words, &output)
     }
 
-    /// Runs a command to its end and hands on what it prints, without the noise in front.
+    /// Runs a command to its end and hands on what it prints, without the noise in front. That may take any time, as long as it goes on.
     pub async fn carry(
         &self,
         words: &[&str],
+        to: impl AsyncWrite + Unpin,
+    ) -> anyhow::Result<Output> {
+        self.carry_unless_silent(words, to, COMMAND_MAX).await
+    }
+
+    async fn carry_unless_silent(
+        &self,
+        words: &[&str],
         mut to: impl AsyncWrite + Unpin,
+        silence_max: Duration,
     ) -> anyhow::Result<Output> {
         let name = self.name();
         let mut command = self.command(words);
@@ -255,22 +264,22 @@ impl Host {
         let mut stdout = BufReader::with_capacity(CARRY_BYTES, stdout);
         let carrying = async {
             if self.is_marked() {
-                skip_to_mark(&mut stdout).await?;
+                within(silence_max, skip_to_mark(&mut stdout)).await?;
             }
-            let copied = tokio::io::copy_buf(&mut stdout, &mut to).await;
+            let copied = copy(&mut stdout, &mut to, silence_max).await;
             // Who reads it may have ended early, and says why.
             drop(stdout);
             to.shutdown().await.ok();
             drop(to);
             match copied {
                 Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
-                copied => copied.map(|_| ()),
+                copied => copied,
             }
         };
         // What it complains about is read meanwhile, or it might wait for us.
-        let (carried, output) = tokio::join!(carrying, child.wait_with_output());
-        carried.with_context(|| format!("host {name}: nothing can be fetched"))?;
-        Ok(output?)
+        let ((), output) = tokio::try_join!(carrying, child.wait_with_output())
+            .with_context(|| format!("host {name}: nothing can be fetched"))?;
+        Ok(output)
     }
 
     /// Ends what was kept open to the host.
@@ -280,6 +289,31 @@ impl Host {
             Way::Ssh(ssh) => ssh.close().await,
         }
     }
+}
+
+async fn copy(
+    from: &mut (impl AsyncBufRead + Unpin),
+    to: &mut (impl AsyncWrite + Unpin),
+    silence_max: Duration,
+) -> io::Result<()> {
+    loop {
+        let bytes = within(silence_max, from.fill_buf()).await?;
+        let length = bytes.len();
+        if length == 0 {
+            return Ok(());
+        }
+        within(silence_max, to.write_all(bytes)).await?;
+        from.consume(length);
+    }
+}
+
+/// A host whose disk hangs still answers the keep-alives of ssh.
+async fn within<T>(max: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::time::timeout(max, step).await.unwrap_or_else(|_| {
+        let seconds = max.as_secs();
+        let why = format!("the copy has stood still for {seconds} s: does a disk hang?");
+        Err(io::Error::new(io::ErrorKind::TimedOut, why))
+    })
 }
 
 /// A file of this machine, which takes what it is given at once.
@@ -368,6 +402,21 @@ mod tests {
         );
         std::fs::write(&path, text).unwrap();
         Inventory::read(&path).unwrap().hosts.remove(0)
+    }
+
+    #[tokio::test]
+    async fn a_copy_that_stands_still_is_given_up() {
+        let directory = tempfile::tempdir().unwrap();
+        let settings = ssh::Settings::new(None, "me").unwrap();
+        let host = Host::connect(here(directory.path()), &settings).await;
+        let (words, max) = (["sleep", "600"], Duration::from_millis(20));
+        let host = host.unwrap();
+        let copied = host.carry_unless_silent(&words, Vec::new(), max).await;
+        let error = format!("{:#}", copied.unwrap_err());
+        assert!(
+            error.starts_with("host here: ") && error.contains("stood still"),
+            "{error}"
+        );
     }
 
     #[tokio::test]

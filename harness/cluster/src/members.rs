@@ -135,6 +135,17 @@ impl Change<'_> {
         if has_others {
             installation.add().await?;
         } else {
+            // The usual remedy for a folder that is in the way would end the whole cluster.
+            if let Some(found) = folder.find().await? {
+                let remedy = match found.is_ours(&folder.host.who, Some(&started.cluster)) {
+                    true => {
+                        "if that is left from a replica that was removed, delete it and try again"
+                    }
+                    false => "choose another `data` for this host",
+                };
+                let (host, found) = (folder.host.name(), found.describe());
+                return Err(usage(format!("host {host}: {found}; {remedy}")));
+            }
             fleet.begin(&folder);
             installation.make().await?;
         }
@@ -202,7 +213,8 @@ impl Change<'_> {
                     clean_up(&gone, &first.folder, &table, &started, &executable).await
                 }
                 None => {
-                    note!("host {host} cannot be reached; when it is back, `synod cluster down` removes what it has");
+                    let name = folder_name(self.inventory);
+                    note!("host {host} cannot be reached; when it is back, delete the folder {name} in its data directory");
                     Ok(())
                 }
             }

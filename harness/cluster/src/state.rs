@@ -14,6 +14,7 @@ use synod_node::certificates::Certificates;
 use synod_node::client_file::ClientFile;
 use synod_process::failure::usage;
 use synod_process::log::note;
+use synod_process::output::{is_partial, write_whole};
 use synod_process::toml_file;
 use synod_transport::{Address, AuthorityKey};
 
@@ -126,7 +127,7 @@ impl State {
         };
         let started: Started = serde_json::from_str(&text).map_err(|error| {
             usage(format!(
-                "{}: is not a file of `synod cluster`: {error}",
+                "{}: is not a file of `synod cluster`: {error}; `down --force` ends the cluster without it",
                 path.display()
             ))
         })?;
@@ -198,8 +199,8 @@ impl State {
         };
         toml_file::write(&self.folder.join("client.toml"), &client)?;
         let path = self.folder.join("state.json");
-        std::fs::write(&path, serde_json::to_string_pretty(started)?)
-            .with_context(|| format!("{}: cannot be written", path.display()))
+        // A full disk must not take the old state away: no command would find the replicas again.
+        write_whole(&path, &serde_json::to_string_pretty(started)?)
     }
 
     pub fn certificates(&self) -> PathBuf {
@@ -239,6 +240,12 @@ impl State {
                 }
             }
             gone(std::fs::remove_dir(&certificates))?;
+        }
+        for entry in std::fs::read_dir(&self.folder)? {
+            let entry = entry?;
+            if is_partial(&entry.file_name()) {
+                gone(std::fs::remove_file(entry.path()))?;
+            }
         }
         // The last one goes last: until then the rest can be removed by another attempt.
         for name in ["client.toml", "state.json", OWNER] {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use synod_node::certificates::draw_cluster;
-use synod_process::failure::usage;
+use synod_process::failure::{describe, usage};
 use synod_process::output::say;
 use synod_process::progress::counted;
 
@@ -157,7 +157,14 @@ pub async fn restart(inventory: &Inventory, state: &State, host: &str) -> anyhow
         for replica in &here {
             let path = replica.folder.install(&executable).await?;
             replica.end(&path, "term").await?;
-            replica.start(&path, &inventory.name, &[]).await?;
+            let started = replica.start(&path, &inventory.name, &[]).await;
+            // The replica's own remedy is a flag that no command here has.
+            started.map_err(|error| match describe(&error) {
+                why if why.contains("--readmit") => anyhow::anyhow!(
+                    "{why}; in place of --readmit, use `synod cluster remove {host}` and then `synod cluster add {host}`"
+                ),
+                _ => error,
+            })?;
             say!("replica {} on host {host} is running", replica.id.0)?;
         }
         Ok(())

@@ -14,8 +14,8 @@ use rustix::process::Signal;
 use synod_node::stop::TERMINATE_MAX;
 
 use crate::agent::arguments::EndArguments;
-use crate::agent::pid_file::handle_of;
-use crate::agent::stop::{KILL_MAX, ends_within, send};
+use crate::agent::pid_file::{ends_within, handle_of};
+use crate::agent::stop::{KILL_MAX, send};
 
 /// A device and an inode: a file, under whatever path a process came to it.
 type FileId = (u64, u64);
@@ -85,10 +85,12 @@ fn running_from(files: &BTreeSet<FileId>) -> anyhow::Result<Vec<(i32, OwnedFd)>>
     Ok(running)
 }
 
-/// Of a process that ended, or that is somebody else's, there is nothing to see.
+/// Of a process that ended, or that is somebody else's, there is nothing to see. A thread that waits for a disk may outlive the first one.
 fn executes(pid: i32, files: &BTreeSet<FileId>) -> bool {
-    let found = std::fs::metadata(format!("/proc/{pid}/exe"));
-    found.is_ok_and(|found| files.contains(&(found.dev(), found.ino())))
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter();
+    let mut threads = threads.flatten().flatten();
+    let found = threads.find_map(|thread| std::fs::metadata(thread.path().join("exe")).ok());
+    found.is_some_and(|found| files.contains(&(found.dev(), found.ino())))
 }
 
 #[cfg(test)]
@@ -97,6 +99,7 @@ mod tests {
     use std::process::{Child, Command, Stdio};
 
     use super::*;
+    use crate::agent::pid_file::tests::half_ended;
 
     /// A program of its own in `directory`. `cp` writes it, since a file that this process had open for writing while
     /// another test starts a program may be "busy" still.
@@ -128,6 +131,7 @@ mod tests {
         const DEAF: &str = "trap '' TERM; echo; while :; do sleep 0.01; done";
         let mut polite = start(&program, POLITE);
         let mut deaf = start(&program, DEAF);
+        let mut half = half_ended(directory.path());
         let mut other = start(Path::new("/bin/sh"), POLITE);
         // It goes on under another name, as of a folder that was moved.
         let moved = directory.path().join("moved");
@@ -136,6 +140,7 @@ mod tests {
         let signal_of = |child: &mut Child| child.wait().unwrap().signal();
         assert_eq!(signal_of(&mut polite), Some(Signal::TERM.as_raw()));
         assert_eq!(signal_of(&mut deaf), Some(Signal::KILL.as_raw()));
+        assert!(half.try_wait().unwrap().is_some());
         assert_eq!(other.try_wait().unwrap(), None);
         other.kill().unwrap();
         other.wait().unwrap();

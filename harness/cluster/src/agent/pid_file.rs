@@ -2,9 +2,11 @@
 
 use std::os::fd::OwnedFd;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use rustix::io::Errno;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{Errno, retry_on_intr};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde::{Deserialize, Serialize};
 use synod_process::proc_fs::Stat;
@@ -39,9 +41,10 @@ impl PidFile {
             .with_context(|| format!("{}: cannot be written", path.display()))
     }
 
-    /// `None` if there is no such file: nothing was started.
+    /// `None` if there is no such file, or a full disk or a loss of power has left it empty: nothing runs.
     pub fn read(path: &Path) -> anyhow::Result<Option<PidFile>> {
         let text = match std::fs::read_to_string(path) {
+            Ok(text) if text.is_empty() => return Ok(None),
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error).with_context(|| path.display().to_string()),
@@ -61,7 +64,7 @@ impl PidFile {
         };
         // Looked at with the handle held: from now on the id can't be given to another.
         let same = started_ticks(self.pid) == Some(self.started_ticks);
-        Ok(same.then_some(handle))
+        Ok((same && !ends_within(&handle, Duration::ZERO)?).then_some(handle))
     }
 
     pub fn is_running(&self) -> anyhow::Result<bool> {
@@ -75,6 +78,21 @@ pub fn handle_of(pid: i32) -> anyhow::Result<Option<OwnedFd>> {
     unless_gone(pidfd_open(id, PidfdFlags::empty())).with_context(|| {
         format!("cannot tell whether process {pid} is running: that needs pidfd_open (Linux 5.3)")
     })
+}
+
+/// A handle becomes readable when the last thread of its process ends. `/proc` shows the process as ended with the first one,
+/// although another may still wait for a disk, with all files open and locked.
+pub fn ends_within(handle: &OwnedFd, max: Duration) -> anyhow::Result<bool> {
+    let began = Instant::now();
+    let ready = retry_on_intr(|| {
+        let left = max.saturating_sub(began.elapsed());
+        let timeout = Timespec {
+            tv_sec: left.as_secs() as i64,
+            tv_nsec: i64::from(left.subsec_nanos()),
+        };
+        poll(&mut [PollFd::new(handle, PollFlags::IN)], Some(&timeout))
+    });
+    Ok(ready.context("the process cannot be watched")? > 0)
 }
 
 /// The data of a process that is gone may be removed, so no other error must look like that.
@@ -92,15 +110,33 @@ fn boot() -> anyhow::Result<String> {
     Ok(text.trim().to_owned())
 }
 
-/// `None` if there is no such process, or only what is left of one that ended.
+/// `None` if there is no such process.
 fn started_ticks(pid: i32) -> Option<u64> {
-    let stat = Stat::of(pid).filter(|stat| !matches!(stat.state, 'Z' | 'X'));
-    stat.map(|stat| stat.started_ticks)
+    Stat::of(pid).map(|stat| stat.started_ticks)
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use std::process::{Child, Command};
+
     use super::*;
+
+    /// Starts a program in `directory` whose first thread ends while another one goes on. Rust needs `cc` to link.
+    pub fn half_ended(directory: &Path) -> Child {
+        const SOURCE: &str = "#include <pthread.h>\n#include <unistd.h>\n\
+            void *linger(void *none) { sleep(600); return none; }\n\
+            int main(void) { pthread_t other; pthread_create(&other, 0, linger, 0); pthread_exit(0); }";
+        let (source, program) = (directory.join("half.c"), directory.join("half"));
+        std::fs::write(&source, SOURCE).unwrap();
+        let mut compiler = Command::new("cc");
+        compiler.arg("-pthread").arg(source).arg("-o").arg(&program);
+        assert!(compiler.status().unwrap().success());
+        let child = Command::new(program).spawn().unwrap();
+        while Stat::of(child.id() as i32).unwrap().state != 'Z' {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        child
+    }
 
     #[test]
     fn a_reused_id_is_another_process() {
@@ -115,23 +151,27 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("pid");
         assert_eq!(PidFile::read(&path).unwrap(), None);
+        std::fs::write(&path, "").unwrap();
+        assert_eq!(PidFile::read(&path).unwrap(), None);
         file.write(&path).unwrap();
         assert_eq!(PidFile::read(&path).unwrap(), Some(file));
     }
 
     #[test]
-    fn a_process_that_nobody_waited_for_has_ended() {
-        let mut child = std::process::Command::new("true").spawn().unwrap();
+    fn a_process_ends_with_its_last_thread_although_nobody_has_waited_for_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut child = half_ended(directory.path());
         let pid = child.id() as i32;
-        let mut ended = false;
-        for _ in 0..1_000 {
-            ended = started_ticks(pid).is_none();
-            if ended {
-                break;
-            }
-            std::thread::sleep(std::time::Duration::from_millis(10));
-        }
-        assert!(ended);
+        let file = PidFile {
+            pid,
+            started_ticks: started_ticks(pid).unwrap(),
+            ..PidFile::of_self(None).unwrap()
+        };
+        let handle = file.open().unwrap();
+        child.kill().unwrap();
+        let handle = handle.expect("it was still running");
+        assert!(ends_within(&handle, Duration::from_secs(600)).unwrap());
+        assert!(!file.is_running().unwrap());
         child.wait().unwrap();
     }
 

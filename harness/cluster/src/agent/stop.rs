@@ -4,12 +4,11 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use anyhow::Context;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Signal, pidfd_send_signal};
 use synod_node::stop::TERMINATE_MAX;
 
 use crate::agent::arguments::{SignalArguments, SignalChoice};
-use crate::agent::pid_file::PidFile;
+use crate::agent::pid_file::{PidFile, ends_within};
 use crate::agent::protocol::Stopped;
 
 /// A process in the middle of a disk write ends late, whatever the signal.
@@ -50,15 +49,4 @@ pub fn send(handle: &OwnedFd, signal: Signal) -> anyhow::Result<()> {
         Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
         Err(error) => Err(error).context("no signal can be sent"),
     }
-}
-
-/// A handle becomes readable when its process ends.
-pub fn ends_within(handle: &OwnedFd, max: Duration) -> anyhow::Result<bool> {
-    let timeout = Timespec {
-        tv_sec: max.as_secs() as i64,
-        tv_nsec: i64::from(max.subsec_nanos()),
-    };
-    let mut handles = [PollFd::new(handle, PollFlags::IN)];
-    let ready = poll(&mut handles, Some(&timeout)).context("the process cannot be watched")?;
-    Ok(ready > 0)
 }
