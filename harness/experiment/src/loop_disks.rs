@@ -106,7 +106,8 @@ pub fn freeze(path: &Path, frozen: bool) -> anyhow::Result<()> {
 }
 
 fn tool(name: &str, arguments: &[&Path]) -> anyhow::Result<()> {
-    let output = Command::new(name).args(arguments).output();
+    // If Ctrl-C ended it, a sweep would record the run as failed and never repeat it.
+    let output = Command::new(name).args(arguments).process_group(0).output();
     let output = output.with_context(|| format!("{name} cannot be started"))?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     anyhow::ensure!(output.status.success(), "{name} failed: {}", stderr.trim());

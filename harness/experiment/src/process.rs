@@ -14,10 +14,12 @@ use synod_cluster::answer::skip_to_mark;
 use synod_cluster::host::Host;
 use synod_node::stop::TERMINATE_MAX;
 use synod_process::failure::{DiskFailed, EXIT_WAL_FAILED};
-use synod_process::log::last_line;
+use synod_process::log::{last_line, note};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
+/// The user is told of a process that takes longer to end.
+const END_USUALLY_MAX: Duration = Duration::from_secs(30);
 const END_POLL: Duration = Duration::from_millis(2);
 
 pub struct Process {
@@ -221,6 +223,16 @@ impl Process {
 
     /// Waits for the end.
     pub async fn reap(&mut self) -> anyhow::Result<ExitStatus> {
+        if tokio::time::timeout(END_USUALLY_MAX, self.child.wait())
+            .await
+            .is_err()
+        {
+            // To give up would not help: its data can't be removed either.
+            note!(
+                "{} does not end: does its disk hang? Still waiting",
+                self.name
+            );
+        }
         self.child
             .wait()
             .await

@@ -16,6 +16,9 @@ pub const MILESTONES: usize = 4;
 /// How long the process may take to end by itself after its result.
 const EXIT_MAX: Duration = Duration::from_secs(5);
 
+/// A load reports every second, except while it fills a store or writes its files. On a host whose disk hangs, that never ends.
+pub const SILENCE_MAX: Duration = Duration::from_secs(3_600);
+
 /// Where a load is in relation to its measured window. A load that is stopped early skips some of these.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Position {
@@ -138,9 +141,7 @@ async fn follow(
     milestones: mpsc::Sender<Event>,
     progress: Arc<Progress>,
 ) -> anyhow::Result<()> {
-    while let Some(line) = process.line().await? {
-        let event: Event = serde_json::from_str(&line)
-            .with_context(|| format!("the load printed `{line}`, which is not an event"))?;
+    while let Some(event) = next_event(&mut process, SILENCE_MAX).await? {
         show(&event, &progress);
         let last = matches!(event, Event::Result(_));
         if last {
@@ -154,6 +155,23 @@ async fn follow(
     }
     progress.clear();
     process.finish().await
+}
+
+/// `None` if the process has ended.
+pub async fn next_event(
+    process: &mut Process,
+    silence_max: Duration,
+) -> anyhow::Result<Option<Event>> {
+    let line = tokio::time::timeout(silence_max, process.line()).await.ok();
+    let seconds = silence_max.as_secs();
+    let line = line.with_context(|| {
+        format!("the load has said nothing for {seconds} s: does its disk hang?")
+    })??;
+    let parse = |line: String| {
+        serde_json::from_str(&line)
+            .with_context(|| format!("the load printed `{line}`, which is not an event"))
+    };
+    line.map(parse).transpose()
 }
 
 pub fn show(event: &Event, progress: &Progress) {
@@ -204,6 +222,21 @@ mod tests {
             logs_stdout: false,
         });
         LoadProcess::follow(process.unwrap(), Arc::new(Progress::new()))
+    }
+
+    #[tokio::test]
+    async fn a_load_that_says_nothing_is_given_up() {
+        let folder = tempfile::tempdir().unwrap();
+        let process = Process::launch(Launch {
+            program: "sleep".as_ref(),
+            name: "the load",
+            arguments: &["600".to_owned()],
+            directory: None,
+            log: &folder.path().join("log"),
+            logs_stdout: false,
+        });
+        let event = next_event(&mut process.unwrap(), Duration::from_millis(1)).await;
+        assert!(event.is_err_and(|error| error.to_string().contains("said nothing")));
     }
 
     #[tokio::test]

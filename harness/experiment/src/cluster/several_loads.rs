@@ -13,7 +13,7 @@ use synod_records::names;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinSet;
 
-use super::load_process::{LoadProcess, MILESTONES, Position, show};
+use super::load_process::{LoadProcess, MILESTONES, Position, SILENCE_MAX, next_event, show};
 use super::merge::{PartFiles, merge};
 use crate::process::Process;
 
@@ -81,9 +81,8 @@ pub fn follow(parts: Vec<Part>, results: PathBuf, progress: Arc<Progress>) -> Lo
 }
 
 async fn event(part: &mut Part) -> anyhow::Result<Event> {
-    match part.process.line().await? {
-        Some(line) => serde_json::from_str(&line)
-            .with_context(|| format!("the load printed `{line}`, which is not an event")),
+    match next_event(&mut part.process, SILENCE_MAX).await? {
+        Some(event) => Ok(event),
         None => Err(part.process.end().await),
     }
 }

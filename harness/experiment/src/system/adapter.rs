@@ -88,7 +88,8 @@ impl Adapter {
             }
             None => {
                 let mut command = Command::new(&self.program);
-                command.args(words).stdin(Stdio::null()).kill_on_drop(true);
+                command.args(words).stdin(Stdio::null());
+                command.kill_on_drop(true).process_group(0);
                 let output = command.output().await;
                 let output = output.map_err(|error| usage(format!("{}: {error}", self.program)))?;
                 (output, String::new())
