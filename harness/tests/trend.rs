@@ -71,6 +71,32 @@ fn each_commit_is_built_with_its_own_flags() {
 }
 
 #[test]
+fn what_an_interrupted_checkout_has_left_is_not_built_into_the_next_commit() {
+    let folder = directory();
+    let repository = folder.path();
+    make_repository(repository);
+    commit(repository, "first", "engine/src/main.rs", &program(2_000));
+    let trend = |subject| {
+        commit(
+            repository,
+            subject,
+            "Cargo.toml",
+            &format!("{MANIFEST}# {subject}\n"),
+        );
+        let mut trend = synod();
+        trend.args(["trend", "--commits", "2", "--repeat", "0"]);
+        let ended = trend.current_dir(repository).output().expect("it starts");
+        assert!(ended.status.success(), "{ended:?}");
+        String::from_utf8_lossy(&ended.stdout).into_owned()
+    };
+    trend("second");
+    let left = repository.join("target/trend/checkout/engine/src/main.rs");
+    std::fs::write(left, program(3_000)).expect("written");
+    let printed = trend("third");
+    assert!(!printed.contains("+50.0 %"), "{printed}");
+}
+
+#[test]
 fn the_commit_that_costs_three_percent_is_named() {
     let folder = directory();
     let repository = folder.path();

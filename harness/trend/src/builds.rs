@@ -97,10 +97,12 @@ impl Builds {
             git(&self.folder, &clone)?;
         }
         // Without the flag, git would take the repository above a folder that is none.
-        git(
-            &checkout,
-            &["--git-dir=.git", "checkout", "--detach", commit],
-        )?;
+        let mut words = vec!["--git-dir=.git", "checkout", "--detach", commit];
+        // An interrupted checkout leaves files of two commits. Only a shared clone is ours, so nobody's edits are lost.
+        if checkout.join(".git/objects/info/alternates").exists() {
+            words.push("--force");
+        }
+        git(&checkout, &words)?;
         let target = self.folder.join("target");
         let mut cargo = Command::new("cargo");
         cargo.args([
