@@ -206,6 +206,40 @@ fn a_third_source_is_asked_if_the_two_best_are_heard_and_never_answer() {
 }
 
 #[test]
+fn a_source_that_has_once_been_late_is_still_the_first_choice() {
+    let (mut one, mut sent) = (One::new(config(3)), Vec::new());
+    let mut step = |one: &mut One, messages: [Message; 2]| {
+        for (peer, message) in (2..).zip(messages) {
+            sent.extend(one.receive(peer, message));
+        }
+        sent.extend(one.at(one.now / MS + 50).tick());
+    };
+    // Replica 3 is asked in vain, and then replica 2 is asked.
+    while one.count(metrics::FETCHES_SENT) < 2 {
+        step(&mut one, [trimmed(1), trimmed(1)]);
+    }
+    let members = Box::new(one.replica.members().clone());
+    let snapshot = crate::following::snapshot(99);
+    one.step(Input::SnapshotInstalled { snapshot, members });
+    while !one.replica.fetches_snapshot() {
+        let ahead = [180, 190].map(|floor| {
+            let mut message = trimmed(floor);
+            if let Message::Heartbeat(heartbeat) = &mut message {
+                heartbeat.commit_index = Slot(199);
+            }
+            message
+        });
+        step(&mut one, ahead);
+    }
+    sent.retain(|each| matches!(each.message, Message::Fetch(_) | Message::FetchSnapshot(_)));
+    assert!(
+        sent.iter()
+            .map(|each| each.to)
+            .eq([3, 2, 3].map(|id| set(&[id])))
+    );
+}
+
+#[test]
 fn a_request_that_a_snapshot_has_answered_was_not_in_vain() {
     let mut one = One::new(config(3));
     let wait = |one: &mut One, floor| {

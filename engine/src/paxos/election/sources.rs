@@ -51,8 +51,10 @@ impl Election {
                 (
                     !self.gone.contains(*replica),
                     heartbeat.heard_from.contains(config.replica),
-                    // One lost packet must not leave all further ranges to a far peer.
-                    Reverse(except.and(self.failed_at(now, *replica))),
+                    Reverse(
+                        self.failed_at(now, *replica)
+                            .filter(|_| is_retry(except, config)),
+                    ),
                     heartbeat.commit_index >= through,
                     self.is_near(now, config, *replica),
                     heartbeat.role != HeartbeatRole::Leader,
@@ -94,7 +96,10 @@ impl Election {
                 (
                     !self.gone.contains(*replica),
                     heartbeat.heard_from.contains(config.replica),
-                    Reverse(self.failed_at(now, *replica)),
+                    Reverse(
+                        self.failed_at(now, *replica)
+                            .filter(|_| is_retry(except, config)),
+                    ),
                     self.is_near(now, config, *replica),
                     heartbeat.role != HeartbeatRole::Leader,
                     heartbeat.trim_floor,
@@ -116,6 +121,11 @@ impl Election {
         let present = self.present(now, config).map(|(replica, _)| replica);
         self.round_trips.is_near(peer, present)
     }
+}
+
+/// Earlier failures count only then. One lost packet must not leave all further requests to a far peer.
+fn is_retry(except: Option<ReplicaId>, config: &Config) -> bool {
+    except.is_some_and(|source| source != config.replica)
 }
 
 /// Whether the slot after `held` can be fetched from the sender.
