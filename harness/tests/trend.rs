@@ -92,7 +92,10 @@ fn what_an_interrupted_checkout_has_left_is_not_built_into_the_next_commit() {
     trend("second");
     let left = repository.join("target/trend/checkout/engine/src/main.rs");
     std::fs::write(left, program(3_000)).expect("written");
+    let added = repository.join("target/trend/checkout/build.rs");
+    std::fs::write(&added, "half of a file").expect("written");
     let printed = trend("third");
+    assert!(!added.exists());
     assert!(!printed.contains("+50.0 %"), "{printed}");
 }
 

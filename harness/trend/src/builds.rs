@@ -97,12 +97,14 @@ impl Builds {
             git(&self.folder, &clone)?;
         }
         // Without the flag, git would take the repository above a folder that is none.
-        let mut words = vec!["--git-dir=.git", "checkout", "--detach", commit];
+        let there = |words: &[&str]| git(&checkout, &[&["--git-dir=.git"], words].concat());
         // An interrupted checkout leaves files of two commits. Only a shared clone is ours, so nobody's edits are lost.
         if checkout.join(".git/objects/info/alternates").exists() {
-            words.push("--force");
+            there(&["checkout", "--force", "--detach", commit])?;
+            there(&["clean", "--force", "-dx"])?;
+        } else {
+            there(&["checkout", "--detach", commit])?;
         }
-        git(&checkout, &words)?;
         let target = self.folder.join("target");
         let mut cargo = Command::new("cargo");
         cargo.args([
