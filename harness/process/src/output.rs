@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::failure::{Unheard, usage};
+use crate::failure::{Unheard, Usage, usage};
 use crate::log;
 
 /// Like `println!`, with a result.
@@ -63,8 +63,11 @@ pub fn make_folder(path: &Path) -> anyhow::Result<PathBuf> {
 
 /// Writes a file and the folder for it. A reader never sees half of it.
 pub fn write_whole(path: &Path, content: &str) -> anyhow::Result<()> {
-    replace(path, content)
-        .map_err(|error| usage(format!("{}: cannot be written: {error}", path.display())))
+    replace(path, content).map_err(|error| {
+        let text = format!("{}: cannot be written: {error}", path.display());
+        // The cause is kept, because some have a remedy.
+        anyhow::Error::from(error).context(Usage(text))
+    })
 }
 
 /// How the name of a file begins until it is whole.
