@@ -87,6 +87,9 @@ fn a_sweep_goes_on_where_it_was_interrupted() {
     let out = directory();
     let matrix = write(&out.path().join("small.toml"), MATRIX);
     let sweep = || run(&["sweep", text(&matrix), "--out", text(out.path())]);
+    // As a sweep leaves it that is killed at once.
+    std::fs::create_dir(out.path().join("sweep-small")).expect("made");
+    write(&out.path().join("sweep-small/.synod-half"), "");
     let first = sweep();
     assert_eq!(first.code, Some(0), "{}", first.stderr);
     let runs = out.path().join("sweep-small/runs");

@@ -19,7 +19,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 /// The user is told of a process that takes longer to end.
-const END_USUALLY_MAX: Duration = Duration::from_secs(30);
+const END_USUALLY_MAX: Duration = Duration::from_secs(60);
 const END_POLL: Duration = Duration::from_millis(2);
 
 pub struct Process {

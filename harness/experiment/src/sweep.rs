@@ -1,5 +1,7 @@
 //! `synod sweep`: a matrix from a file. The same command goes on where an earlier one was interrupted.
 
+use std::ffi::OsStr;
+
 use anyhow::Context;
 use synod_process::failure::usage;
 use synod_process::output::{self, expect_text, make_folder};
@@ -62,7 +64,13 @@ pub fn run(arguments: &SweepArguments) -> anyhow::Result<()> {
             path.display()
         )));
     }
-    if path.exists() && !known.exists() {
+    // A full disk or SIGKILL may have ended a sweep before it had written its matrix.
+    let is_early =
+        |name: &OsStr| output::is_partial(name) || name == INVENTORY && before == machines;
+    let has_barely_begun = std::fs::read_dir(&path).is_ok_and(|mut entries| {
+        entries.all(|entry| entry.is_ok_and(|it| is_early(&it.file_name())))
+    });
+    if path.exists() && !known.exists() && !has_barely_begun {
         return Err(usage(format!(
             "{}: exists already and is not a sweep; choose another --name",
             path.display()

@@ -16,7 +16,7 @@ pub const MILESTONES: usize = 4;
 /// How long the process may take to end by itself after its result.
 const EXIT_MAX: Duration = Duration::from_secs(5);
 
-/// A load reports every second, except while it fills a store or writes its files. On a host whose disk hangs, that never ends.
+/// A load reports every second, except while it fills a store or writes its files. If its disk hangs, it stays silent for ever.
 pub const SILENCE_MAX: Duration = Duration::from_secs(3_600);
 
 /// Where a load is in relation to its measured window. A load that is stopped early skips some of these.
