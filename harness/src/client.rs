@@ -9,7 +9,7 @@ use std::time::Duration;
 use synod_engine::machine::kv::{KvCommand, KvReply};
 use synod_engine::wire::client::ReadMode;
 use synod_node::client_failure::failed;
-use synod_process::failure::usage;
+use synod_process::failure::{Unanswered, usage};
 use synod_process::note;
 use synod_process::output::say;
 use synod_process::random::random_u64;
@@ -105,7 +105,8 @@ impl Store {
             self.config.seed = random_u64()?;
             self.client = Client::connect(self.config.clone()).await.map_err(failed)?;
         }
-        understood(KvReply::decode(answer.map_err(failed)?))
+        let reply = understood(KvReply::decode(answer.map_err(failed)?))?;
+        conclusive(&command, reply)
     }
 
     /// Fails if the last command was acknowledged before anybody knew that it means nothing to this cluster.
@@ -124,6 +125,16 @@ fn understood(reply: Option<KvReply>) -> anyhow::Result<KvReply> {
     match reply {
         Some(KvReply::Malformed) | None => Err(usage(NO_STORE)),
         Some(reply) => Ok(reply),
+    }
+}
+
+/// A script must not take a reply that was dropped for a swap, or for a value.
+fn conclusive(command: &KvCommand<'_>, reply: KvReply) -> anyhow::Result<KvReply> {
+    match reply {
+        KvReply::Dropped if !matches!(command, KvCommand::Put { .. }) => {
+            Err(Unanswered(describe(&reply)).into())
+        }
+        reply => Ok(reply),
     }
 }
 
@@ -212,7 +223,29 @@ fn printable(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::printable;
+    use synod_process::failure::{EXIT_UNANSWERED, exit_code};
+
+    use super::*;
+
+    #[test]
+    fn a_swap_whose_reply_was_dropped_is_no_success() {
+        let (key, value, expected) = (&b"lock"[..], &b"me"[..], None);
+        let code = |command| {
+            conclusive(&command, KvReply::Dropped)
+                .err()
+                .as_ref()
+                .map(exit_code)
+        };
+        assert_eq!(
+            code(KvCommand::Cas {
+                key,
+                expected,
+                value
+            }),
+            Some(EXIT_UNANSWERED)
+        );
+        assert_eq!(code(KvCommand::Put { key, value }), None);
+    }
 
     #[test]
     fn a_value_commands_no_terminal() {

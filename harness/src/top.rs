@@ -74,7 +74,11 @@ async fn watch(arguments: &TopArguments) -> anyhow::Result<()> {
     loop {
         tokio::select! {
             () = tokio::time::sleep(arguments.interval) => {}
-            heard = interrupt::interrupted() => return heard.map(drop),
+            heard = interrupt::interrupted() => return match arguments.once {
+                // A script would take the lack of a view for a success.
+                true => Err(heard?.into()),
+                false => heard.map(drop),
+            },
         }
         let now = look(&replicas).await;
         let figures = Figures::between(&before, &now);
