@@ -42,6 +42,23 @@ fn leadership_moves_on_request_and_a_slip_is_one_line() {
 }
 
 #[test]
+fn a_leader_that_stands_still_is_not_waited_for_once_another_one_leads() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 3);
+    // So the followers still name it when they are asked.
+    files.configure(&format!(
+        "{SMALL_SEGMENTS}[timers]\nelection_timeout_ms = 1500\n"
+    ));
+    let replicas = cluster(&files);
+    let leader = files.leader();
+    kill_process(replicas[&leader].id(), Signal::STOP).expect("our child");
+    waitpid(Some(replicas[&leader].id()), WaitOptions::UNTRACED).expect("our child");
+    // The new leader may not have heard yet that the last follower could take over.
+    let asked = files.admin(&["transfer", "--dry-run"]);
+    assert!(matches!(asked.code, Some(0 | 1)), "{}", asked.stderr);
+}
+
+#[test]
 fn a_replica_that_came_after_the_last_command_takes_over() {
     let directory = directory();
     let files = Files::make(directory.path(), 3);

@@ -54,9 +54,12 @@ pub async fn hand_over(
     loop {
         let leader = find_leader(client, until).await?;
         let took = None;
+        // A follower goes on naming its last leader, even one that has died.
+        let status = tokio::select! {
+            status = client.status(leader) => status,
+            () = replaced(client, leader) => continue,
+        };
         if to == Some(leader) {
-            // A follower goes on naming its last leader, even one that has died.
-            let status = client.status(leader).await;
             if status.is_ok_and(|status| status.leading) {
                 let next = leader;
                 return Ok(Moved { leader, next, took });
@@ -75,6 +78,7 @@ pub async fn hand_over(
             tokio::time::sleep(POLL).await;
             continue;
         }
+        status.map_err(failed)?;
         let began = Instant::now();
         let answer = client.transfer(leader, Transfer { to, is_dry }).await;
         match answer.map_err(failed)? {
@@ -139,6 +143,9 @@ pub async fn change_members(
             Err(error @ ClientError::NotConnected { .. }) => error.to_string(),
             Err(error) => return Err(failed(error)),
         };
+        if why == VoterRefusal::NotLeader.to_string() {
+            client.inquire();
+        }
         if Instant::now() >= until {
             let seconds = began.elapsed().as_secs();
             return Err(Unanswered(format!("not done within {seconds} s: {why}")).into());
@@ -171,7 +178,11 @@ async fn find_leader(client: &Client, until: Instant) -> anyhow::Result<ReplicaI
 
 /// Waits until another replica leads than this one.
 async fn replaced(client: &Client, leader: ReplicaId) {
+    let began = Instant::now();
     while client.leader().is_none_or(|other| other == leader) {
+        if began.elapsed() >= INQUIRY_AFTER {
+            client.inquire();
+        }
         tokio::time::sleep(POLL).await;
     }
 }

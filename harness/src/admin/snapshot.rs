@@ -82,10 +82,11 @@ async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Re
             failed_writes(&status) <= failed_writes(&first) + 1,
             "replica {id} could not write its snapshot: its log says why"
         );
-        // A failure ends the request, and a restart forgets it.
+        // A failure ends the request, a restart forgets it, and a full inbox drops it.
         let setbacks = Some((
             value(metrics::SNAPSHOTS_FAILED),
             client.counters().reconnects,
+            value(metrics::INBOX_REFUSED),
         ));
         if status.applied >= first.applied && asked_after != setbacks {
             asked_after = setbacks;
@@ -149,6 +150,7 @@ async fn applied_by_leader(client: &Client) -> Slot {
         {
             return status.applied;
         }
+        client.inquire();
         tokio::time::sleep(POLL).await;
     }
 }
