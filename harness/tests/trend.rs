@@ -100,6 +100,26 @@ fn what_an_interrupted_checkout_has_left_is_not_built_into_the_next_commit() {
 }
 
 #[test]
+fn a_clone_of_the_user_in_the_folder_of_the_builds_is_left_alone() {
+    let folder = directory();
+    let repository = folder.path();
+    make_repository(repository);
+    for (subject, instructions) in [("first", 2_000), ("second", 2_001)] {
+        let source = program(instructions);
+        commit(repository, subject, "engine/src/main.rs", &source);
+    }
+    git(repository, &["clone", "--shared", ".", "work/checkout"]);
+    let notes = repository.join("work/checkout/notes.txt");
+    std::fs::write(&notes, "mine").expect("written");
+    let mut trend = synod();
+    trend.args(["trend", "--commits", "2", "--repeat", "0"]);
+    trend.args(["--builds", "work"]).current_dir(repository);
+    let ended = trend.output().expect("it starts");
+    assert!(notes.exists(), "{ended:?}");
+    assert_eq!(ended.status.code(), Some(2), "{ended:?}");
+}
+
+#[test]
 fn the_commit_that_costs_three_percent_is_named() {
     let folder = directory();
     let repository = folder.path();

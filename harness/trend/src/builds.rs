@@ -22,6 +22,9 @@ const PRODUCT: [&str; 8] = [
     ":/Cargo.lock",
 ];
 
+/// The setting by which the checkout is known to be ours, so that nobody's files are discarded.
+const MARK: &str = "synod.trend";
+
 pub struct Builds {
     folder: PathBuf,
 }
@@ -93,18 +96,28 @@ impl Builds {
         let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
         let top = top.trim_end();
         if !checkout.exists() {
-            let clone = ["clone", "--shared", "--no-checkout", top, "checkout"];
+            let mark = format!("--config={MARK}=true");
+            let clone = ["clone", "--shared", "--no-checkout", &mark, top, "checkout"];
             git(&self.folder, &clone)?;
         }
         // Without the flag, git would take the repository above a folder that is none.
         let there = |words: &[&str]| git(&checkout, &[&["--git-dir=.git"], words].concat());
-        // An interrupted checkout leaves files of two commits. Only a shared clone is ours, so nobody's edits are lost.
-        if checkout.join(".git/objects/info/alternates").exists() {
-            there(&["checkout", "--force", "--detach", commit])?;
-            there(&["clean", "--force", "-dx"])?;
-        } else {
-            there(&["checkout", "--detach", commit])?;
+        let marked = [
+            "config",
+            "--file=.git/config",
+            "--default=false",
+            "--get",
+            MARK,
+        ];
+        if git(&checkout, &marked)?.trim_end() != "true" {
+            return Err(usage(format!(
+                "--builds: {} does not have the mark of this command, which would discard its files: move it away, or name another folder",
+                checkout.display()
+            )));
         }
+        // An interrupted checkout leaves files of two commits.
+        there(&["checkout", "--force", "--detach", commit])?;
+        there(&["clean", "--force", "-dx"])?;
         let target = self.folder.join("target");
         let mut cargo = Command::new("cargo");
         cargo.args([
