@@ -45,6 +45,7 @@ pub struct ClientShare {
     drains: u64,
     bytes: usize,
     status: bool,
+    snapshot: bool,
 }
 
 impl ClientShare {
@@ -55,6 +56,7 @@ impl ClientShare {
             drains: 0,
             bytes: 0,
             status: false,
+            snapshot: false,
         }
     }
 }
@@ -133,7 +135,8 @@ impl Arrivals {
 
     /// Adds frames from one client, and leaves those in `frames` that exceed the limit for all clients or the share of
     /// this one. If there are no others, a frame of any length is accepted, so that none is refused forever. At most
-    /// one status request per client waits here; further ones are dropped, because one answer serves them all.
+    /// one status request per client waits here; further ones are dropped, because one answer serves them all. The first
+    /// request for a snapshot is never refused either, because its sender waits for no answer.
     pub fn offer_client(&mut self, share: &mut ClientShare, frames: &mut Vec<Bytes>) {
         if share.drains != self.drains {
             *share = ClientShare::new(share.client);
@@ -150,7 +153,8 @@ impl Arrivals {
                 self.counters.inbox_status_coalesced.add(1);
                 return true;
             }
-        } else {
+        } else if !ClientMessage::is_snapshot(frame) || std::mem::replace(&mut share.snapshot, true)
+        {
             let bytes_max = self.limits.inbox_client_bytes_max;
             let full = self.client_bytes > 0 && self.client_bytes + bytes > bytes_max;
             let over = share.bytes > 0 && share.bytes + bytes > bytes_max / CLIENT_SHARES;
@@ -267,6 +271,18 @@ mod tests {
         assert_eq!(drained(&mut arrivals), 3);
         assert_eq!(offer(&mut arrivals, &mut one, status, 2), 2);
         assert_eq!(drained(&mut arrivals), 1);
+    }
+
+    #[test]
+    fn one_request_for_a_snapshot_waits_even_in_a_full_inbox() {
+        let mut arrivals = limited(100);
+        let mut share = ClientShare::new(ClientId(1));
+        let snapshot = ClientMessage::Snapshot.encode()[4];
+        for _ in 0..2 {
+            assert_eq!(offer(&mut arrivals, &mut share, 77, 3), 1);
+            assert_eq!(offer(&mut arrivals, &mut share, snapshot, 3), 1);
+            assert_eq!(drained(&mut arrivals), 2);
+        }
     }
 
     #[test]

@@ -338,6 +338,11 @@ impl ClientMessage {
         frame == [STATUS]
     }
 
+    /// Whether such a frame is a request for a snapshot.
+    pub fn is_snapshot(frame: &[u8]) -> bool {
+        frame == [SNAPSHOT]
+    }
+
     /// Decodes a frame without its length prefix.
     pub fn decode(mut frame: Bytes) -> Result<ClientMessage, DecodeError> {
         let message = match take_u8(&mut frame)? {

@@ -82,11 +82,10 @@ async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Re
             failed_writes(&status) <= failed_writes(&first) + 1,
             "replica {id} could not write its snapshot: its log says why"
         );
-        // A failure ends the request, a restart forgets it, and a full inbox drops it.
+        // A failure ends the request, and a restart forgets it.
         let setbacks = Some((
             value(metrics::SNAPSHOTS_FAILED),
             client.counters().reconnects,
-            value(metrics::INBOX_REFUSED),
         ));
         if status.applied >= first.applied && asked_after != setbacks {
             asked_after = setbacks;
