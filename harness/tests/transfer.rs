@@ -3,8 +3,15 @@
 use std::collections::BTreeMap;
 
 use rustix::process::{Signal, WaitOptions, kill_process, waitpid};
+use synod_node::metrics;
 
 use crate::common::{Files, Replica, SMALL_SEGMENTS, directory, wait_until};
+
+fn stand_still(replica: &Replica) {
+    kill_process(replica.id(), Signal::STOP).expect("our child");
+    // Its other threads run until one of them has taken the signal.
+    waitpid(Some(replica.id()), WaitOptions::UNTRACED).expect("our child");
+}
 
 /// A cluster of three whose replicas follow their leader closely.
 fn cluster(files: &Files) -> BTreeMap<u8, Replica> {
@@ -51,11 +58,39 @@ fn a_leader_that_stands_still_is_not_waited_for_once_another_one_leads() {
     ));
     let replicas = cluster(&files);
     let leader = files.leader();
-    kill_process(replicas[&leader].id(), Signal::STOP).expect("our child");
-    waitpid(Some(replicas[&leader].id()), WaitOptions::UNTRACED).expect("our child");
+    stand_still(&replicas[&leader]);
     // The new leader may not have heard yet that the last follower could take over.
     let asked = files.admin(&["transfer", "--dry-run"]);
     assert!(matches!(asked.code, Some(0 | 1)), "{}", asked.stderr);
+}
+
+#[test]
+fn a_leader_that_stands_still_during_its_handover_does_not_hide_its_successor() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 3);
+    // So the handover lasts until the test has seen it.
+    let timers = "[timers]\nheartbeat_ms = 500\nelection_timeout_ms = 3000\n";
+    files.configure(&format!("{SMALL_SEGMENTS}{timers}"));
+    let replicas = cluster(&files);
+    let leader = files.leader();
+    let next = leader % 3 + 1;
+    let transfer = ["transfer", "--to", &next.to_string(), "--dry-run"];
+    wait_until("it could not lead", || {
+        files.admin(&transfer).code == Some(0)
+    });
+    stand_still(&replicas[&next]);
+    let (asked, is_seen) = std::thread::scope(|scope| {
+        let asking = scope.spawn(|| files.admin(&transfer[..3]));
+        wait_until("the handover does not begin", || {
+            asking.is_finished() || files.counter(leader, &metrics::TRANSFERS) > Some(0)
+        });
+        stand_still(&replicas[&leader]);
+        kill_process(replicas[&next].id(), Signal::CONT).expect("our child");
+        let is_seen = files.leader() == next && !asking.is_finished();
+        (asking.join().expect("no panic"), is_seen)
+    });
+    // On a slow machine, the leader may have refused or given up first.
+    assert!(!is_seen || asked.code == Some(0), "{}", asked.stderr);
 }
 
 #[test]
@@ -106,9 +141,7 @@ fn a_leader_that_ends_tries_a_second_successor() {
     let leader = files.leader();
     let first = files.admin(&["transfer", "--dry-run", "--json"]).json()["to"].as_u64();
     let first = first.expect("a successor") as u8;
-    kill_process(replicas[&first].id(), Signal::STOP).expect("our child");
-    // Its other threads run until one of them has taken the signal.
-    waitpid(Some(replicas[&first].id()), WaitOptions::UNTRACED).expect("our child");
+    stand_still(&replicas[&first]);
     assert_eq!(replicas.remove(&leader).expect("it runs").stop(), Some(0));
     let log = std::fs::read_to_string(files.log(leader)).expect("a log");
     let told = format!("replica {} takes over", 6 - leader - first);

@@ -137,15 +137,17 @@ pub async fn change_members(
                     Err(error) => error.to_string(),
                 }
             }
+            // What this client heard of the leader is out of date, which says nothing about the change.
+            Ok(MembersReply::Later(why)) if why == VoterRefusal::NotLeader.to_string() => {
+                client.inquire();
+                why
+            }
             Ok(MembersReply::Later(why)) if change.is_dry => anyhow::bail!(why),
             Ok(MembersReply::Later(why)) => why,
             // It may have ended, and another one lead soon.
             Err(error @ ClientError::NotConnected { .. }) => error.to_string(),
             Err(error) => return Err(failed(error)),
         };
-        if why == VoterRefusal::NotLeader.to_string() {
-            client.inquire();
-        }
         if Instant::now() >= until {
             let seconds = began.elapsed().as_secs();
             return Err(Unanswered(format!("not done within {seconds} s: {why}")).into());
@@ -207,8 +209,12 @@ async fn follow(
 ) -> anyhow::Result<Duration> {
     let following = async {
         while client.leader() != Some(next) {
-            let status = client.status(leader).await;
-            if status.is_ok_and(|status| status.leading) {
+            // It may stand still or end before it answers.
+            let leads = tokio::select! {
+                status = client.status(leader) => status.is_ok_and(|status| status.leading),
+                () = replaced(client, leader) => false,
+            };
+            if leads {
                 anyhow::bail!(
                     "replica {} still leads: replica {} did not take over in time",
                     leader.0,
