@@ -117,13 +117,15 @@ fn the_repl_goes_on_after_a_mistake_and_a_command_over_the_limit() {
     );
     // A script hears of it, by the code of the first one.
     assert_eq!(finished.code, Some(2), "{}", finished.stderr);
-    assert!(finished.complaint().contains("2 lines of the input failed"));
+    assert!(finished.complaint().contains("3 lines of the input failed"));
     let lines: Vec<&str> = finished.stdout.lines().collect();
     assert_eq!(lines.len(), 5, "{lines:?}");
     assert_eq!(lines[0], "ok");
     assert!(lines[1].starts_with("unknown command"));
     assert!(lines[2].starts_with("failed: "), "{}", lines[2]);
+    assert_eq!(lines[3], "not set: the value is 1");
     assert_eq!(lines[4], "1", "what was there before is still there");
+    assert_eq!(files.repl("create a 2\n").code, Some(1));
 }
 
 #[test]

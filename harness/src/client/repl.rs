@@ -47,7 +47,14 @@ pub async fn run(store: &mut Store) -> anyhow::Result<()> {
             Line::Help => say!("{HELP}")?,
             Line::Status => say!("{}", Reports::ask(&store.config).await.table())?,
             Line::Command(command) => match execute(store, command).await {
-                Ok(reply) => say!("{}", describe(&reply))?,
+                Ok(reply) => {
+                    let text = describe(&reply);
+                    say!("{text}")?;
+                    // A script must not go on as if it had the lock.
+                    if matches!(reply, KvReply::Mismatch(_)) {
+                        failures.note(anyhow::anyhow!(text));
+                    }
+                }
                 Err(error) => {
                     say!("failed: {}", describe_error(&error))?;
                     failures.note(error);
