@@ -92,3 +92,18 @@ fn replace(path: &Path, content: &str) -> io::Result<()> {
     partial.persist(path)?;
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failure::{EXIT_USAGE, describe, exit_code};
+
+    #[test]
+    fn a_failed_write_keeps_its_cause_and_tells_it_once() {
+        let path = Path::new("/dev/null/result.json");
+        let error = write_whole(path, "{}").expect_err("that is no folder");
+        let cause = error.downcast_ref::<io::Error>().expect("it is kept");
+        assert_eq!(describe(&error).matches(&cause.to_string()).count(), 1);
+        assert_eq!(exit_code(&error), EXIT_USAGE);
+    }
+}

@@ -9,7 +9,7 @@ use anyhow::Context;
 use synod_analysis::collection::{Collection, Source};
 use synod_analysis::{outlook, report};
 use synod_process::environment::Environment;
-use synod_process::failure::{NotInstalled, usage};
+use synod_process::failure::{self, NotInstalled, usage};
 use synod_process::interrupt;
 use synod_process::log::note;
 use synod_process::numbers::time;
@@ -144,11 +144,8 @@ impl MatrixRunner<'_> {
                     )));
                 }
                 Err(error) => {
-                    progress.step(&format!(
-                        "{head}  {}: FAILED: {error:#}",
-                        turn.point.label()
-                    ));
-                    let why = format!("{error:#}");
+                    let why = failure::describe(&error);
+                    progress.step(&format!("{head}  {}: FAILED: {why}", turn.point.label()));
                     problems.push(what(&why));
                     // A run that did not begin has no folder, and may be tried again.
                     let _ = std::fs::write(self.failure_of(&name), format!("{why}\n"));
