@@ -203,6 +203,32 @@ fn top_shows_a_cluster_of_which_one_replica_is_down() {
 }
 
 #[test]
+fn top_fails_if_it_is_interrupted_before_its_only_view() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let _replicas = start(&files, 1);
+    let mut top = synod();
+    top.args(["top", "--once", "--interval", "60s", "--config"]);
+    let top = top.arg(files.client_config()).stderr(Stdio::null());
+    let mut child = top.spawn().expect("the binary starts");
+    // It listens for signals before it makes a socket for datagrams.
+    let has_socket = || {
+        let sockets = std::fs::read_to_string("/proc/net/udp").expect("Linux");
+        let open = std::fs::read_dir(format!("/proc/{}/fd", child.id())).expect("it runs");
+        let mut links = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
+        let inodes = || {
+            sockets
+                .lines()
+                .filter_map(|line| line.split_whitespace().nth(9))
+        };
+        links.any(|link| inodes().any(|inode| link == Path::new(&format!("socket:[{inode}]"))))
+    };
+    wait_until("it does not connect", has_socket);
+    kill_process(Pid::from_child(&child), Signal::INT).expect("our child");
+    assert_eq!(wait_for(&mut child, "top"), Some(1));
+}
+
+#[test]
 fn top_leaves_the_terminal_as_it_was() {
     let directory = directory();
     let files = Files::make(directory.path(), 1);
