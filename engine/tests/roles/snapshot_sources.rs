@@ -209,6 +209,7 @@ fn a_third_source_is_asked_if_the_two_best_are_heard_and_never_answer() {
 fn a_source_that_has_once_been_late_is_still_the_first_choice() {
     let (mut one, mut sent) = (One::new(config(3)), Vec::new());
     let mut step = |one: &mut One, messages: [Message; 2]| {
+        assert!(one.now < 10_000 * MS);
         for (peer, message) in (2..).zip(messages) {
             sent.extend(one.receive(peer, message));
         }
