@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::common::{Finished, SMALL_FILES, directory, one_at_a_time, run, synod, wait_until};
 
 /// A short run with results in `out` and data in `data`.
@@ -103,8 +105,14 @@ fn a_sweep_that_was_killed_goes_on_at_once_and_leaves_what_is_not_its_own() {
     wait_until("no run begins", || {
         first().is_some_and(|run| run.join("replica-1/identity").exists())
     });
+    // A second sweep must not take the run for an interrupted one, wherever it looks for the data.
+    let pid = Pid::from_child(&child);
+    kill_process(pid, Signal::STOP).expect("our child");
+    let second = run(&["sweep", &matrix, "--out", &out, "--name", "s"]);
     child.kill().expect("our child");
     child.wait().expect("our child");
+    assert_eq!(second.code, Some(2), "{}", second.stderr);
+    assert!(second.complaint().contains("another sweep"));
     let left = first().expect("SIGKILL leaves it");
     // A sweep elsewhere, of the same matrix and with the same `--data`, leaves it alone.
     let elsewhere = at("elsewhere");

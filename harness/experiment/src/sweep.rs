@@ -1,9 +1,11 @@
 //! `synod sweep`: a matrix from a file. The same command goes on where an earlier one was interrupted.
 
 use std::ffi::OsStr;
+use std::path::Path;
 
 use anyhow::Context;
 use synod_process::failure::usage;
+use synod_process::folder_lock::FolderLock;
 use synod_process::output::{self, expect_text, make_folder};
 use synod_process::{command_line, toml_file};
 use synod_records::comparison::Kind;
@@ -49,36 +51,14 @@ pub fn run(arguments: &SweepArguments) -> anyhow::Result<()> {
             .map_err(|error| usage(format!("{}: cannot be read: {error}", inventory.display())))?,
         None => String::new(),
     };
-    let known = path.join(MATRIX);
-    let before = std::fs::read_to_string(path.join(INVENTORY)).unwrap_or_default();
-    if known.exists() && before != machines {
-        return Err(usage(format!(
-            "{}: this is a sweep on other machines; choose another --name, or remove it",
-            path.display()
-        )));
-    }
-    // Its network may follow from the machines.
-    if known.exists() && toml_file::read::<Matrix>(&known)? != matrix {
-        return Err(usage(format!(
-            "{}: this is the sweep of another matrix; choose another --name, or remove it",
-            path.display()
-        )));
-    }
-    // A full disk or SIGKILL may have ended a sweep before it had written its matrix.
-    let is_early =
-        |name: &OsStr| output::is_partial(name) || name == INVENTORY && before == machines;
-    let has_barely_begun = std::fs::read_dir(&path).is_ok_and(|mut entries| {
-        entries.all(|entry| entry.is_ok_and(|it| is_early(&it.file_name())))
-    });
-    if path.exists() && !known.exists() && !has_barely_begun {
-        return Err(usage(format!(
-            "{}: exists already and is not a sweep; choose another --name",
-            path.display()
-        )));
-    }
+    expect_free_or_same(&path, &matrix, &machines)?;
     let systems =
         SystemsUnderTest::find(&matrix, &programs, arguments.places.inventory.as_deref())?;
     let directory = make_folder(&path).map_err(|error| usage(format!("--out: {error:#}")))?;
+    // A run without a result is taken for an interrupted one, and removed.
+    let _lock = FolderLock::take(&directory, "sweep")?;
+    // To find the systems may have taken minutes, in which another sweep can come and go.
+    expect_free_or_same(&path, &matrix, &machines)?;
     if arguments.places.inventory.is_some() {
         output::write_whole(&directory.join(INVENTORY), &machines)?;
     }
@@ -93,4 +73,36 @@ pub fn run(arguments: &SweepArguments) -> anyhow::Result<()> {
         command_line: command_line::recorded(),
     };
     runner.run(arguments.places.json)
+}
+
+/// Fails if the folder holds anything but the beginning of this sweep.
+fn expect_free_or_same(path: &Path, matrix: &Matrix, machines: &str) -> anyhow::Result<()> {
+    let known = path.join(MATRIX);
+    let before = std::fs::read_to_string(path.join(INVENTORY)).unwrap_or_default();
+    if known.exists() && before != machines {
+        return Err(usage(format!(
+            "{}: this is a sweep on other machines; choose another --name, or remove it",
+            path.display()
+        )));
+    }
+    // Its network may follow from the machines.
+    if known.exists() && toml_file::read::<Matrix>(&known)? != *matrix {
+        return Err(usage(format!(
+            "{}: this is the sweep of another matrix; choose another --name, or remove it",
+            path.display()
+        )));
+    }
+    // A full disk or SIGKILL may have ended a sweep before it had written its matrix.
+    let is_early =
+        |name: &OsStr| output::is_partial(name) || name == INVENTORY && before == machines;
+    let has_barely_begun = std::fs::read_dir(path).is_ok_and(|mut entries| {
+        entries.all(|entry| entry.is_ok_and(|it| is_early(&it.file_name())))
+    });
+    if path.exists() && !known.exists() && !has_barely_begun {
+        return Err(usage(format!(
+            "{}: exists already and is not a sweep; choose another --name",
+            path.display()
+        )));
+    }
+    Ok(())
 }

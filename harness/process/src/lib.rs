@@ -18,6 +18,7 @@ pub mod control_groups;
 pub mod counter_fd;
 pub mod environment;
 pub mod failure;
+pub mod folder_lock;
 pub mod input;
 pub mod interrupt;
 mod lines;
