@@ -99,21 +99,58 @@ fn what_an_interrupted_checkout_has_left_is_not_built_into_the_next_commit() {
     assert!(!printed.contains("+50.0 %"), "{printed}");
 }
 
-#[test]
-fn a_clone_of_the_user_in_the_folder_of_the_builds_is_left_alone() {
-    let folder = directory();
-    let repository = folder.path();
+/// A repository of two commits to compare, and the command that does so.
+fn two_commits(repository: &Path) -> Command {
     make_repository(repository);
     for (subject, instructions) in [("first", 2_000), ("second", 2_001)] {
         let source = program(instructions);
         commit(repository, subject, "engine/src/main.rs", &source);
     }
-    git(repository, &["clone", "--shared", ".", "work/checkout"]);
-    let notes = repository.join("work/checkout/notes.txt");
-    std::fs::write(&notes, "mine").expect("written");
     let mut trend = synod();
     trend.args(["trend", "--commits", "2", "--repeat", "0"]);
     trend.args(["--builds", "work"]).current_dir(repository);
+    trend
+}
+
+/// Git sets these variables for its hooks.
+#[test]
+fn the_work_tree_that_the_environment_names_is_left_alone() {
+    let folder = directory();
+    let repository = folder.path();
+    let mut trend = two_commits(repository);
+    let (notes, index) = (repository.join("notes.txt"), repository.join(".git/index"));
+    std::fs::write(&notes, "mine").expect("written");
+    git(repository, &["add", "notes.txt"]);
+    let staged = std::fs::read(&index).expect("there is one");
+    trend.env("GIT_DIR", repository.join(".git"));
+    trend.env("GIT_WORK_TREE", repository);
+    let ended = trend.env("GIT_INDEX_FILE", &index).output();
+    let ended = ended.expect("it starts");
+    assert!(notes.exists() && ended.status.success(), "{ended:?}");
+    assert_eq!(std::fs::read(&index).expect("it stays"), staged);
+}
+
+#[test]
+fn two_commands_do_not_build_in_one_checkout() {
+    let folder = directory();
+    let mut trend = two_commits(folder.path());
+    let builds = folder.path().join("work");
+    std::fs::create_dir(&builds).expect("made");
+    let first = std::fs::File::open(&builds).expect("opened");
+    first.lock().expect("locked");
+    let ended = trend.output().expect("it starts");
+    assert_eq!(ended.status.code(), Some(2), "{ended:?}");
+    assert!(!builds.join("checkout").exists());
+}
+
+#[test]
+fn a_clone_of_the_user_in_the_folder_of_the_builds_is_left_alone() {
+    let folder = directory();
+    let repository = folder.path();
+    let mut trend = two_commits(repository);
+    git(repository, &["clone", "--shared", ".", "work/checkout"]);
+    let notes = repository.join("work/checkout/notes.txt");
+    std::fs::write(&notes, "mine").expect("written");
     let ended = trend.output().expect("it starts");
     assert!(notes.exists(), "{ended:?}");
     assert_eq!(ended.status.code(), Some(2), "{ended:?}");

@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::Context;
 use synod_process::child::{self, Stderr};
 use synod_process::failure::usage;
+use synod_process::folder_lock::FolderLock;
 use synod_process::output::make_folder;
 use synod_process::progress::Progress;
 use synod_records::trend::Commit;
@@ -25,8 +26,19 @@ const PRODUCT: [&str; 8] = [
 /// The setting by which the checkout is known to be ours, so that nobody's files are discarded.
 const MARK: &str = "synod.trend";
 
+/// What makes git work on another repository than the one that it is run in. It sets these for its hooks.
+const REDIRECTIONS: [&str; 5] = [
+    "GIT_DIR",
+    "GIT_COMMON_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_OBJECT_DIRECTORY",
+];
+
 pub struct Builds {
     folder: PathBuf,
+    /// In a checkout that two commands share, one would keep the other's program under the name of its own commit.
+    _lock: FolderLock,
 }
 
 pub struct Built {
@@ -43,7 +55,7 @@ pub fn last_commits(until: &str, count: u32) -> anyhow::Result<Vec<Commit>> {
         &[&count, "--end-of-options", until, "--"],
         &PRODUCT,
     ];
-    let listed = git(Path::new("."), &words.concat()).map_err(|error| {
+    let listed = git(Command::new("git"), &words.concat()).map_err(|error| {
         usage(format!(
             "{error}; run this in a clone of Synod that has {until}"
         ))
@@ -61,7 +73,8 @@ pub fn last_commits(until: &str, count: u32) -> anyhow::Result<Vec<Commit>> {
 impl Builds {
     pub fn open(folder: &Path) -> anyhow::Result<Builds> {
         let folder = make_folder(folder).map_err(|error| usage(format!("--builds: {error}")))?;
-        Ok(Builds { folder })
+        let _lock = FolderLock::take(&folder, "trend")?;
+        Ok(Builds { folder, _lock })
     }
 
     /// A commit that does not compile is noted and left out.
@@ -93,15 +106,16 @@ impl Builds {
     /// All commits share one checkout, so that cargo compiles only what differs.
     fn build(&self, commit: &str, program: &Path) -> anyhow::Result<bool> {
         let checkout = self.folder.join("checkout");
-        let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
+        let top = git(Command::new("git"), &["rev-parse", "--show-toplevel"])?;
         let top = top.trim_end();
         if !checkout.exists() {
             let mark = format!("--config={MARK}=true");
             let clone = ["clone", "--shared", "--no-checkout", &mark, top, "checkout"];
-            git(&self.folder, &clone)?;
+            git(command_in(&self.folder, "git"), &clone)?;
         }
+        let git_there = || command_in(&checkout, "git");
         // Without the flag, git would take the repository above a folder that is none.
-        let there = |words: &[&str]| git(&checkout, &[&["--git-dir=.git"], words].concat());
+        let there = |words: &[&str]| git(git_there(), &[&["--git-dir=.git"], words].concat());
         let marked = [
             "config",
             "--file=.git/config",
@@ -109,7 +123,7 @@ impl Builds {
             "--get",
             MARK,
         ];
-        if git(&checkout, &marked)?.trim_end() != "true" {
+        if git(git_there(), &marked)?.trim_end() != "true" {
             return Err(usage(format!(
                 "--builds: {} does not have the mark of this command, which would discard its files: move it away, or name another folder",
                 checkout.display()
@@ -119,7 +133,8 @@ impl Builds {
         there(&["checkout", "--force", "--detach", commit])?;
         there(&["clean", "--force", "-dx"])?;
         let target = self.folder.join("target");
-        let mut cargo = Command::new("cargo");
+        // Within the clone, cargo would give today's flags to every commit.
+        let mut cargo = command_in(Path::new(top).parent().unwrap_or(&checkout), "cargo");
         cargo.args([
             "build",
             "--release",
@@ -132,8 +147,6 @@ impl Builds {
         cargo
             .arg("--manifest-path")
             .arg(checkout.join("Cargo.toml"));
-        // Within the clone, cargo would give today's flags to every commit.
-        cargo.current_dir(Path::new(top).parent().unwrap_or(&checkout));
         let flags = checkout.join(".cargo/config.toml");
         if flags.exists() {
             cargo.arg("--config").arg(flags);
@@ -149,9 +162,18 @@ impl Builds {
     }
 }
 
-fn git(directory: &Path, words: &[&str]) -> anyhow::Result<String> {
-    let mut git = Command::new("git");
-    let ended = child::output(git.args(words).current_dir(directory), Stderr::Kept)?;
+/// A program that runs in this directory, and does not reach the user's repository through the environment.
+fn command_in(directory: &Path, program: &str) -> Command {
+    let mut command = Command::new(program);
+    for name in REDIRECTIONS {
+        command.env_remove(name);
+    }
+    command.current_dir(directory);
+    command
+}
+
+fn git(mut git: Command, words: &[&str]) -> anyhow::Result<String> {
+    let ended = child::output(git.args(words), Stderr::Kept)?;
     anyhow::ensure!(ended.status.success(), "git: {}", child::complaint(&ended));
     Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
 }
