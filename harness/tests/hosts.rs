@@ -362,7 +362,7 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
         processes_of(bed.directory.path()).is_empty()
     });
     let rules = packet_filter_of_a(&bed);
-    assert!(rules.contains("synod_run_lab_test"), "{rules}");
+    assert!(rules.contains("synod_run_lab.test"), "{rules}");
     // A run that goes on is not taken for one that was killed.
     let name = load.iter_mut().find(|word| **word == "test");
     *name.expect("its name") = "other";
@@ -379,7 +379,7 @@ fn interrupted_at_any_moment_it_leaves_nothing() {
     assert_eq!(files(&data), ["synod-run-other"]);
     let rules = packet_filter_of_a(&bed);
     assert!(
-        rules.contains("synod_run_lab_other") && !rules.contains("synod_run_lab_test"),
+        rules.contains("synod_run_lab.other") && !rules.contains("synod_run_lab.test"),
         "{rules}"
     );
     assert!(other.try_wait().expect("our child").is_none(), "it goes on");

@@ -153,7 +153,8 @@ impl Filter {
 
 /// Of the tables of all runs on an inventory; each has one of its own, so that two at once don't heal each other.
 pub fn table_prefix(inventory: &Inventory) -> String {
-    format!("synod_run_{}_", inventory.name)
+    // No inventory has a dot in its name, so the tables of `lab_2` are not taken for those of `lab`.
+    format!("synod_run_{}.", inventory.name)
 }
 
 const SETS: [&str; 4] = ["cut4", "cut6", "lossy4", "lossy6"];

@@ -53,6 +53,21 @@ fn only_what_was_made_from_here_is_run_or_removed() {
     assert!(!ran.exists(), "a program that was found was run");
     bed.assert_nothing_left();
     another_persons_cluster(&bed);
+    tables_of_a_longer_name(&bed);
+}
+
+/// Those of a run on the inventory `lab_2`, and of a partition of the cluster `run_lab_2`.
+fn tables_of_a_longer_name(bed: &Bed) {
+    let tables = ["synod_run_lab_2.x", "synod_run_lab_2"];
+    let nft = |verb, table| {
+        let words = ["nft", verb, "table", "inet", table];
+        assert!(bed.machines.inside("a", &words).status.success(), "{table}");
+    };
+    for table in tables {
+        nft("add", table);
+        bed.done(&["down"]);
+        nft("delete", table);
+    }
 }
 
 /// Two people with inventories of one name share a host, its user and its directory.
