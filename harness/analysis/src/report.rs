@@ -73,10 +73,11 @@ fn write_index(directory: &Path) -> anyhow::Result<bool> {
     if count == 0 {
         return Ok(true);
     }
+    let path = directory.join(file_names::INDEX);
+    index::expect_replaceable(&path)?;
     for (path, content) in index.into_files(directory) {
         write_whole(&path, &content)?;
     }
-    let path = directory.join(file_names::INDEX);
     say!("{} ({})", path.display(), counted(count as u64, "result"))?;
     Ok(has_runs)
 }

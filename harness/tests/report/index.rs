@@ -141,3 +141,16 @@ fn a_comparison_with_an_unfinished_run_has_not_passed() {
     let index = read(&directory.path().join("index.html"));
     assert!(index.contains("1 run without a result"), "{index}");
 }
+
+#[test]
+fn an_index_that_somebody_else_wrote_is_not_replaced() {
+    let directory = directory();
+    let results = directory.path();
+    Run::TYPICAL.write(&results.join("fast"), &mut Noise::new(1));
+    let index = results.join("index.html");
+    std::fs::write(&index, "<h1>My results</h1>").expect("written");
+    let refused = run(&["report", text(results)]);
+    assert_eq!(read(&index), "<h1>My results</h1>");
+    assert_eq!(refused.code, Some(2), "{}", refused.stderr);
+    assert!(refused.complaint().contains("index.html"));
+}

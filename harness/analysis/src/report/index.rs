@@ -16,6 +16,9 @@ use crate::report::format;
 use crate::report::page;
 use crate::report::view::{Entry, View};
 
+/// The attribute by which an index is known to be ours.
+const MARK: &str = "data-written-by=\"synod report\"";
+
 /// What a folder of results holds.
 pub struct Index {
     results: Vec<Listed>,
@@ -45,6 +48,18 @@ struct Listed {
 pub fn is_of_many(directory: &Path) -> bool {
     let files = [names::COMPARISON, names::RESULT, names::CONFIGURATION];
     directory.is_dir() && !files.iter().any(|file| directory.join(file).exists())
+}
+
+/// Fails if the file is somebody else's: a folder that is served on the web often has one of this name.
+pub fn expect_replaceable(index: &Path) -> anyhow::Result<()> {
+    let is_ours = || std::fs::read_to_string(index).is_ok_and(|page| page.contains(MARK));
+    if index.exists() && !is_ours() {
+        return Err(usage(format!(
+            "{}: does not have the mark of this command, which would replace it: move it away, or name a file with --out",
+            index.display()
+        )));
+    }
+    Ok(())
 }
 
 impl Index {
@@ -107,7 +122,7 @@ impl Index {
             count => format!("{count} of them failed, or are not durable."),
         };
         let body = html! {
-            header {
+            header data-written-by="synod report" {
                 h1 { (title) }
                 p { (failed) }
             }
