@@ -106,3 +106,45 @@ fn an_error_that_comes_after_the_load_has_ended_fails_the_run() {
         "{said}"
     );
 }
+
+#[test]
+fn a_cluster_is_not_forgotten_through_an_inventory_that_does_not_lead_to_it() {
+    let _turn = one_at_a_time();
+    let directory = directory();
+    let out = directory.path();
+    make_data(out);
+    std::fs::create_dir(out.join("data/other")).expect("made");
+    let lab = inventory(out);
+    let text = std::fs::read_to_string(&lab).expect("ours");
+    let state = out.join("lab.state");
+    let cluster = |inventory: &str, words: &[&str]| {
+        let state = state.to_str().expect("utf-8");
+        let flags = ["cluster", "--inventory", inventory, "--state", state];
+        run(&[&flags, words].concat())
+    };
+    let up = cluster(&lab, &["up"]);
+    assert_eq!(up.code, Some(0), "{}", up.stderr);
+    let renamed = format!("name = \"other\"\n{text}");
+    let moved = text.replace("data/3", "data/other");
+    let both = moved.replace("h3", "third");
+    // Nothing is asserted until the replicas have been ended.
+    let attempts = [
+        (&renamed, &["down", "--force"][..], "cluster `lab`"),
+        (&moved, &["down"], "data/3"),
+        (&both, &["down"], "data/3"),
+    ]
+    .map(|(changed, words, complaint)| {
+        std::fs::write(&lab, changed).expect("written");
+        let refused = cluster(&lab, words);
+        (refused, complaint, state.join("state.json").exists())
+    });
+    std::fs::write(&lab, &text).expect("written");
+    let down = cluster(&lab, &["down"]);
+    for (refused, complaint, is_remembered) in attempts {
+        assert!(is_remembered, "{complaint}: {}", refused.stdout);
+        assert_eq!(refused.code, Some(2), "{}", refused.stderr);
+        assert!(refused.stderr.contains(complaint), "{}", refused.stderr);
+    }
+    assert_eq!(down.code, Some(0), "{}", down.stderr);
+    assert!(!state.exists() && !out.join("data/3/synod-lab").exists());
+}

@@ -6,11 +6,10 @@ use synod_process::failure::usage;
 use synod_process::log::note;
 use synod_process::output::say;
 use synod_process::progress::counted;
-use synod_transport::Address;
 
 use crate::fleet::{all_of, each};
 use crate::folder::{Executable, Folder};
-use crate::inventory::Inventory;
+use crate::inventory::{HostEntry, Inventory};
 use crate::owner::{Found, whoami};
 use crate::replicas::folder_name;
 use crate::state::{Started, State};
@@ -31,10 +30,10 @@ pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::
         true => state.read().unwrap_or_default(),
         false => state.read()?,
     };
-    let unlisted = started
+    let unreached = started
         .as_ref()
         .filter(|_| !force)
-        .and_then(|started| unlisted(started, inventory));
+        .and_then(|started| unlisted(started, inventory).or_else(|| moved(started, inventory)));
     let cluster = started.map(|started| started.cluster);
     with_reached(
         inventory,
@@ -77,7 +76,7 @@ pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::
                 let remedy = "the rest is down; correct this and repeat `synod cluster down`";
                 return Err(all_of(errors).context(remedy));
             }
-            if let Some(error) = unlisted {
+            if let Some(error) = unreached {
                 return Err(error);
             }
             state.remove()?;
@@ -93,21 +92,44 @@ pub async fn down(inventory: &Inventory, state: &State, force: bool) -> anyhow::
 
 /// Why the cluster must not be forgotten yet, if one of its replicas is on a host that the inventory no longer has.
 fn unlisted(started: &Started, inventory: &Inventory) -> Option<anyhow::Error> {
-    // A host may have got another name, or another address.
-    let is_listed = |id: &String, address: &Address| {
-        let mut places = inventory.replicas.iter();
-        places.any(|place| place.advertised.with_port(address.port()) == *address)
-            || started
-                .hosts
-                .get(id)
-                .is_some_and(|host| inventory.host(host).is_ok())
-    };
     let mut replicas = started.replicas.iter();
-    let (id, address) = replicas.find(|(id, address)| !is_listed(id, address))?;
+    let (id, address) = replicas.find(|(id, _)| hosts_of(id, started, inventory).is_empty())?;
     Some(usage(format!(
         "the rest is down, but replica {id} is at {address}, which the inventory does not list: add its host and repeat \
          `synod cluster down`, or forget it with --force"
     )))
+}
+
+/// The same, if the inventory now names another `data` directory than the one in which a replica was started.
+fn moved(started: &Started, inventory: &Inventory) -> Option<anyhow::Error> {
+    started.data.iter().find_map(|(id, data)| {
+        let hosts = hosts_of(id, started, inventory);
+        let host = hosts.first()?;
+        hosts.iter().all(|host| host.data != *data).then(|| {
+            usage(format!(
+                "the rest is down, but replica {id} is in {} on host {}: set `data` to that again and repeat \
+                 `synod cluster down`, or forget it with --force",
+                data.display(),
+                host.name
+            ))
+        })
+    })
+}
+
+/// Where the inventory leads for a replica. Its host may have got another name, or another address.
+fn hosts_of<'a>(id: &str, started: &Started, inventory: &'a Inventory) -> Vec<&'a HostEntry> {
+    let named = started
+        .hosts
+        .get(id)
+        .and_then(|name| inventory.host(name).ok());
+    let at_its_address = inventory.replicas.iter().filter(|place| {
+        let address = started.replicas.get(id);
+        address.is_some_and(|address| place.advertised.with_port(address.port()) == *address)
+    });
+    let indices = named
+        .into_iter()
+        .chain(at_its_address.map(|place| place.host));
+    indices.map(|index| &inventory.hosts[index]).collect()
 }
 
 async fn look(folder: Folder, who: &str) -> anyhow::Result<Going> {

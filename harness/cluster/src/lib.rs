@@ -53,6 +53,7 @@ pub struct LeftOver(pub String);
 pub fn run(arguments: &ClusterArguments) -> anyhow::Result<()> {
     let mut inventory = Inventory::read(&arguments.inventory)?;
     let state = State::place(&inventory, arguments.state.as_deref());
+    state.expect_of(&inventory)?;
     // A cluster is taken down whatever became of its inventory.
     if !matches!(arguments.command, ClusterCommand::Down { .. })
         && let Some(started) = state.read()?

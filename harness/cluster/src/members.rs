@@ -98,8 +98,9 @@ impl Change<'_> {
         let on_host = |place: &&ReplicaPlace| place.host == host;
         if let Some(place) = self.inventory.free.iter().find(on_host) {
             let id = started.next_id()?;
-            let name = &self.inventory.hosts[host].name;
-            started.add(id, name, place.advertised.clone());
+            let host = &self.inventory.hosts[host];
+            started.add(id, &host.name, place.advertised.clone());
+            started.data.insert(id.0.to_string(), host.data.clone());
             return Ok((
                 ReplicaPlace {
                     id,

@@ -19,7 +19,7 @@ use synod_process::toml_file;
 use synod_transport::{Address, AuthorityKey};
 
 use crate::arguments::UpArguments;
-use crate::inventory::{Inventory, ReplicaPlace};
+use crate::inventory::Inventory;
 use crate::owner::whoami;
 
 /// In the folder, from the first moment on: it is one of ours.
@@ -47,6 +47,9 @@ pub struct Started {
     /// The name of each replica's host. Earlier builds did not write it.
     #[serde(default)]
     pub hosts: BTreeMap<String, String>,
+    /// The `data` directory that each replica was started in. Earlier builds did not write it.
+    #[serde(default)]
+    pub data: BTreeMap<String, PathBuf>,
     /// The first builds did not write it.
     #[serde(default)]
     beginning: Option<Beginning>,
@@ -71,6 +74,7 @@ impl Started {
     pub fn remove(&mut self, id: u8) {
         self.replicas.remove(&id.to_string());
         self.hosts.remove(&id.to_string());
+        self.data.remove(&id.to_string());
     }
 
     pub fn beginning(&self) -> anyhow::Result<&Beginning> {
@@ -141,6 +145,22 @@ impl State {
         Ok(Some(started))
     }
 
+    /// Fails if this is the state of a cluster of another name: its folders on the hosts would not be found, and `down` would
+    /// forget it while it runs. Whoever needs a state that can't be read says so.
+    pub fn expect_of(&self, inventory: &Inventory) -> anyhow::Result<()> {
+        match self.read() {
+            Ok(Some(started)) if started.name != inventory.name => Err(usage(format!(
+                "{}: is the state of cluster `{}`, but {} describes cluster `{}`: name the inventory that it was started from, or \
+                 another --state",
+                self.folder.display(),
+                started.name,
+                inventory.path.display(),
+                inventory.name
+            ))),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
     /// Makes the folder with the certificates and the configuration of a client.
     pub fn make(
         &self,
@@ -164,18 +184,17 @@ impl State {
         };
         synod_transport::make_certificates(&self.certificates(), cluster, &ids, key)?;
         let founders = inventory.replicas.len() as u8;
-        let host = |place: &ReplicaPlace| {
-            (
-                place.id.0.to_string(),
-                inventory.hosts[place.host].name.clone(),
-            )
+        let hosts = || {
+            let places = inventory.replicas.iter();
+            places.map(|place| (place.id.0.to_string(), &inventory.hosts[place.host]))
         };
         Ok(Started {
             schema_version: SCHEMA_VERSION,
             name: inventory.name.clone(),
             cluster: cluster.to_string(),
             replicas: replica_table(inventory),
-            hosts: inventory.replicas.iter().map(host).collect(),
+            hosts: hosts().map(|(id, host)| (id, host.name.clone())).collect(),
+            data: hosts().map(|(id, host)| (id, host.data.clone())).collect(),
             beginning: Some(Beginning {
                 founders,
                 options: options.clone(),
