@@ -1,4 +1,4 @@
-//! What the load process was late itself is not told of the system.
+//! Runs that are disturbed: the system is not blamed for a load that was late, and what was measured is kept.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -12,20 +12,20 @@ use synod_records::timeline::Timeline;
 const STOPPED: Duration = Duration::from_millis(800);
 const LINE: &str = "the load process did not run for ";
 
-/// The load of the run with results in `out`.
-fn load_of(out: &Path) -> Option<Pid> {
-    let config = out.join("test/load.toml");
+/// The process that has this file of the run with results in `out`.
+fn process_of(out: &Path, file: &str) -> Pid {
+    let config = out.join("test").join(file);
     let config = config.to_str().expect("utf-8");
     let mut processes = std::fs::read_dir("/proc").expect("proc is mounted");
-    processes.find_map(|entry| {
+    let found = processes.find_map(|entry| {
         let entry = entry.ok()?;
         let id: i32 = entry.file_name().to_str()?.parse().ok()?;
         let line = std::fs::read(entry.path().join("cmdline")).ok()?;
         let line = String::from_utf8_lossy(&line);
-        let words: Vec<&str> = line.split('\0').collect();
-        (words.get(1) == Some(&"load-process") && words.contains(&config))
-            .then_some(Pid::from_raw(id)?)
-    })
+        let is_it = line.split('\0').any(|word| word == config);
+        is_it.then_some(Pid::from_raw(id)?)
+    });
+    found.unwrap_or_else(|| panic!("no process has {config}"))
 }
 
 fn arguments<'a>(load: &[&'a str], out: &'a str) -> Vec<&'a str> {
@@ -36,8 +36,8 @@ fn arguments<'a>(load: &[&'a str], out: &'a str) -> Vec<&'a str> {
     arguments
 }
 
-/// A run in whose window the load is stopped for a while.
-fn disturbed(load: &[&str]) -> Finished {
+/// A run in whose window `disturb` is called with the folder of its results.
+fn disturbed(load: &[&str], disturb: impl FnOnce(&Path)) -> Finished {
     let out = directory();
     let mut child = synod()
         .args(arguments(load, out.path().to_str().expect("utf-8")))
@@ -56,12 +56,8 @@ fn disturbed(load: &[&str]) -> Finished {
             break;
         }
     }
-    let Some(load) = load_of(out.path()) else {
-        panic!("no load runs: {stderr}");
-    };
-    kill_process(load, Signal::STOP).expect("it is of our run");
-    std::thread::sleep(STOPPED);
-    kill_process(load, Signal::CONT).expect("it is of our run");
+    assert!(stderr.contains(" measured "), "{stderr}");
+    disturb(out.path());
     stderr.extend(lines.map(|line| format!("{line}\n")));
     let output = child.wait_with_output().expect("our child");
     assert!(out.path().join("test/result.json").exists(), "{stderr}");
@@ -76,7 +72,12 @@ fn disturbed(load: &[&str]) -> Finished {
 fn a_load_that_was_stopped_fails_its_run_and_says_so() {
     let _turn = one_at_a_time();
     for load in [["--outstanding", "8"], ["--rate", "500"]] {
-        let finished = disturbed(&load);
+        let finished = disturbed(&load, |out| {
+            let load = process_of(out, "load.toml");
+            kill_process(load, Signal::STOP).expect("it is of our run");
+            std::thread::sleep(STOPPED);
+            kill_process(load, Signal::CONT).expect("it is of our run");
+        });
         assert_eq!(finished.code, Some(1), "{}", finished.stderr);
         assert!(finished.complaint().contains(LINE), "{}", finished.stderr);
         let result = finished.json();
@@ -164,4 +165,25 @@ fn a_load_without_a_warm_up_announces_its_window_too() {
         "{output:?}"
     );
     assert_eq!(replica.stop(), Some(0));
+}
+
+#[test]
+fn what_was_measured_is_kept_if_a_replica_cannot_be_asked_or_checked_afterwards() {
+    let _turn = one_at_a_time();
+    let stop: fn(&Path) = |out| {
+        let replica = process_of(out, "replica-3.toml");
+        kill_process(replica, Signal::STOP).expect("it is of our run");
+    };
+    let hide: fn(&Path) = |out| {
+        let identity = out.join("test/data/replica-3/identity");
+        std::fs::remove_file(identity).expect("it is of our run");
+    };
+    for disturb in [stop, hide] {
+        let finished = disturbed(&["--rate", "500"], disturb);
+        assert_eq!(finished.code, Some(1), "{}", finished.stderr);
+        let result = finished.json();
+        assert!(result["acknowledged"].as_u64() > Some(0), "{result}");
+        assert!(result["incomplete"].is_string(), "{result}");
+        assert!(result["verification"].is_null(), "{result}");
+    }
 }

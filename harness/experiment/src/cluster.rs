@@ -48,7 +48,7 @@ use observer::Observer;
 use place::{Killed, Place, Running};
 use software::{Software, adapter};
 
-pub use load_process::{LoadProcess, Position, show};
+pub use load_process::{EXIT_MAX, LoadProcess, Position, SILENCE_MAX, next_event, show};
 
 /// A replica that recovers a long WAL takes its time.
 const READY_MAX: Duration = Duration::from_secs(60);

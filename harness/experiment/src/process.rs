@@ -14,12 +14,12 @@ use synod_cluster::answer::skip_to_mark;
 use synod_cluster::host::Host;
 use synod_node::stop::TERMINATE_MAX;
 use synod_process::failure::{DiskFailed, EXIT_WAL_FAILED};
-use synod_process::log::{last_line, note};
+use synod_process::log::last_line;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-/// The user is told of a process that takes longer to end.
-const END_USUALLY_MAX: Duration = Duration::from_secs(60);
+/// A process that outlives SIGKILL for so long waits for a disk.
+pub const END_MAX: Duration = Duration::from_secs(60);
 const END_POLL: Duration = Duration::from_millis(2);
 
 pub struct Process {
@@ -223,20 +223,20 @@ impl Process {
 
     /// Waits for the end.
     pub async fn reap(&mut self) -> anyhow::Result<ExitStatus> {
-        if tokio::time::timeout(END_USUALLY_MAX, self.child.wait())
-            .await
-            .is_err()
-        {
-            // To give up would not help: its data can't be removed either.
-            note!(
-                "{} does not end: does its disk hang? Still waiting",
-                self.name
-            );
-        }
         self.child
             .wait()
             .await
             .with_context(|| format!("{}: its end is not known", self.name))
+    }
+
+    /// Waits for an end that was ordered. Its data may never be removable, but the results must not wait for that.
+    pub async fn reap_within(&mut self, limit: Duration) -> anyhow::Result<ExitStatus> {
+        let ended = tokio::time::timeout(limit, self.reap()).await;
+        ended.unwrap_or_else(|_| {
+            let (name, seconds) = (&self.name, limit.as_secs());
+            let why = format!("{name} has not ended after {seconds} s: does its disk hang?");
+            Err(DiskFailed(why).into())
+        })
     }
 
     /// SIGTERM; SIGKILL if that is not enough. Returns its status if it ended by itself.
@@ -246,7 +246,7 @@ impl Process {
             Ok(status) => Ok(status.ok()),
             Err(_) => {
                 self.kill()?;
-                self.reap().await?;
+                self.reap_within(END_MAX).await?;
                 Ok(None)
             }
         }
@@ -274,5 +274,33 @@ pub fn describe(status: ExitStatus) -> String {
         (Some(code), _) => format!("exit code {code}"),
         (None, Some(signal)) => format!("signal {signal}"),
         (None, None) => "no status".into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Process {
+        /// One that says nothing, and does not end by itself.
+        pub fn asleep(folder: &Path) -> Process {
+            let launched = Process::launch(Launch {
+                program: "sleep".as_ref(),
+                name: "the sleeper",
+                arguments: &["600".to_owned()],
+                directory: None,
+                log: &folder.join("log"),
+                logs_stdout: false,
+            });
+            launched.unwrap()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_process_that_does_not_end_is_given_up() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut process = Process::asleep(folder.path());
+        let ended = process.reap_within(Duration::from_millis(1)).await;
+        assert!(ended.is_err_and(|error| error.is::<DiskFailed>()));
     }
 }

@@ -111,17 +111,23 @@ async fn measure(
     progress.step(&format!("replica {} leads; {load}", leader.0));
     let backend = cluster.backend.clone();
     let Window {
-        load,
+        mut load,
         minutes,
         metrics,
         mut faults,
-        disk_failed,
+        mut disk_failed,
     } = Window::measure(cluster, links, progress).await?;
     find_outages(cluster.layout, &load, &mut faults)?;
-    let conclusion = match load.incomplete {
-        None => cluster.conclude(&load, progress).await?,
-        Some(_) => Conclusion::unchecked(),
+    let concluded = match load.incomplete {
+        None => cluster.conclude(&load, progress).await,
+        Some(_) => Ok(Conclusion::unchecked(load.read_back)),
     };
+    // The run fails, but what it has measured is kept.
+    let conclusion = concluded.unwrap_or_else(|error| {
+        disk_failed |= error.is::<DiskFailed>();
+        load.incomplete = Some(describe(&error));
+        Conclusion::unchecked(load.read_back)
+    });
     Ok(Measured {
         backend,
         load,

@@ -79,7 +79,7 @@ pub struct RunResult {
     /// One sentence for each thing that was wrong.
     #[serde(default)]
     pub problems: Vec<String>,
-    /// Why the load ended before its time. The figures are those of the time before.
+    /// Why the load ended before its time, or could not be checked. The figures are those measured until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<String>,
 

@@ -7,7 +7,7 @@ use anyhow::Context;
 use synod_engine::ids::Slot;
 use synod_process::progress::{Progress, counted, thousands};
 use synod_records::full_disk::FullDisk;
-use synod_records::load_result::LoadResult;
+use synod_records::load_result::{LoadResult, ReadBack};
 use synod_records::verdict::{ClientAccount, Verdict};
 use synod_verify::{Evidence, ReplicaEvidence};
 
@@ -29,10 +29,13 @@ pub struct Conclusion {
 }
 
 impl Conclusion {
-    /// Of a run that came to no end.
-    pub fn unchecked() -> Conclusion {
+    /// Of a run that came to no end. Writes that its clients found missing are lost all the same.
+    pub fn unchecked(read_back: Option<ReadBack>) -> Conclusion {
         Conclusion {
-            verdict: Verdict::default(),
+            verdict: Verdict {
+                lost: read_back.map_or(0, |read_back| read_back.lost),
+                ..Verdict::default()
+            },
             verify_seconds: 0.0,
             complaints: vec!["nothing was checked from the disks".into()],
             full_disks: Vec::new(),
@@ -142,4 +145,19 @@ pub async fn check(evidence: Evidence, progress: &Arc<Progress>) -> anyhow::Resu
     });
     let verdict = checked.await.context("the check panicked")??;
     Ok((verdict, started.elapsed().as_secs_f64()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loss_that_the_clients_saw_counts_without_a_check() {
+        let read_back = ReadBack {
+            checked: 9,
+            lost: 2,
+            repeated: 0,
+        };
+        assert_eq!(Conclusion::unchecked(Some(read_back)).verdict.lost, 2);
+    }
 }

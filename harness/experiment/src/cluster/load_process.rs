@@ -14,7 +14,7 @@ use crate::process::Process;
 /// The announcement, the start and the end of the window, and the result: each comes once.
 pub const MILESTONES: usize = 4;
 /// How long the process may take to end by itself after its result.
-const EXIT_MAX: Duration = Duration::from_secs(5);
+pub const EXIT_MAX: Duration = Duration::from_secs(5);
 
 /// A load reports every second, except while it fills a store or writes its files. If its disk hangs, it stays silent for ever.
 pub const SILENCE_MAX: Duration = Duration::from_secs(3_600);
@@ -89,6 +89,10 @@ impl LoadProcess {
         match (&self.stop, &self.follower) {
             // If it ended by itself meanwhile, its result is on its way; so it is if it was stopped before.
             (Some(stop), Some(_)) => drop(stop.try_send(reason)),
+            // It has measured everything. If it fails now, the first reason is the one to tell.
+            (None, Some(_)) if self.position == Position::After => {
+                return Ok(self.result().await.ok());
+            }
             // Or its end is the reason.
             (None, _) | (_, None) => return Ok(None),
         }
@@ -227,15 +231,8 @@ mod tests {
     #[tokio::test]
     async fn a_load_that_says_nothing_is_given_up() {
         let folder = tempfile::tempdir().unwrap();
-        let process = Process::launch(Launch {
-            program: "sleep".as_ref(),
-            name: "the load",
-            arguments: &["600".to_owned()],
-            directory: None,
-            log: &folder.path().join("log"),
-            logs_stdout: false,
-        });
-        let event = next_event(&mut process.unwrap(), Duration::from_millis(1)).await;
+        let mut process = Process::asleep(folder.path());
+        let event = next_event(&mut process, Duration::from_millis(1)).await;
         assert!(event.is_err_and(|error| error.to_string().contains("said nothing")));
     }
 

@@ -12,7 +12,7 @@ use synod_cluster::host::Host;
 use synod_cluster::replicas::Placed;
 use synod_process::usage::Usage;
 
-use crate::process::{Launch, Process, describe, is_killed};
+use crate::process::{END_MAX, Launch, Process, describe, is_killed};
 
 /// The place of one member.
 #[derive(Clone)]
@@ -150,7 +150,7 @@ impl Running {
 
     /// Waits for the end after a SIGKILL; `stopped` is what its sender saw.
     pub async fn reap(&mut self, stopped: Stopped) -> anyhow::Result<Killed> {
-        let status = self.process.reap().await?;
+        let status = self.process.reap_within(END_MAX).await?;
         Ok(match self.place {
             Place::Here => Killed {
                 by_signal: is_killed(status),
@@ -179,7 +179,7 @@ impl Running {
             }
             Place::Host(OnHost { placed, agent }) => {
                 let stopped = placed.end(agent, "term").await?;
-                let status: ExitStatus = self.process.reap().await?;
+                let status = self.process.reap_within(END_MAX).await?;
                 let clean = stopped == Stopped::ByItself && is_good(status);
                 Ok((!clean).then(|| describe(status)))
             }

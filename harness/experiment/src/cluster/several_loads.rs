@@ -282,8 +282,13 @@ impl Parts {
         self.progress.clear();
         let mut parts = Vec::new();
         for (state, output) in self.states.iter_mut().zip(outputs) {
-            if let Some(result) = state.result.take() {
-                parts.push((*result, output.read(results).await?));
+            let Some(result) = state.result.take() else {
+                continue;
+            };
+            match output.read(results).await {
+                Ok(files) => parts.push((*result, files)),
+                // As with a part that has died, the figures of the others are kept.
+                Err(error) => _ = self.incomplete.get_or_insert_with(|| describe(&error)),
             }
         }
         let reason = self.incomplete.take();
@@ -319,5 +324,34 @@ async fn relay(
                 let _ = order(&mut part, next).await;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_load::publish;
+    use synod_load::recorder::Recorder;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_part_whose_files_are_gone_costs_only_its_own_figures() {
+        let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let [whole, gone, results] = folders.each_ref().map(|folder| folder.path());
+        let recorder = Recorder::new(0, 1_000_000_000).unwrap();
+        publish::write_files(whole, &recorder, 0).unwrap();
+        let mut parts = Parts::new(Vec::new(), channel(1).0, Arc::new(Progress::new()));
+        for acknowledged in [5, 7] {
+            let mut result = publish::result(&recorder, 0, Vec::new());
+            result.acknowledged_total = acknowledged;
+            parts.states.push(State {
+                result: Some(Box::new(result)),
+                ..State::default()
+            });
+        }
+        let outputs = [gone, whole].map(|folder| Output::Here(folder.to_owned()));
+        let merged = parts.result(&outputs, results).await.unwrap();
+        assert_eq!(merged.acknowledged_total, 7);
+        assert!(merged.incomplete.unwrap().contains(names::LATENCIES));
     }
 }
