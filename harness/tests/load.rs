@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::common::{Files, Finished, directory, free_port, one_at_a_time, run, synod};
+use crate::common::{Files, Finished, directory, free_port, one_at_a_time, run, synod, wait_until};
+use crate::networks::children;
 use stub::{Faults, Stub};
 
 /// A moment of a loaded machine may spoil a measurement, but not three in a row.
@@ -93,6 +94,43 @@ fn the_peak_of_a_server_with_a_known_one_is_found() {
         }
     }
     panic!("{found:?} of {capacity}");
+}
+
+#[test]
+fn a_search_keeps_its_steps_if_a_later_load_fails() {
+    let stub = Stub::start(Faults::default());
+    let out = directory();
+    let mut child = synod()
+        .args(["load", &stub.target(), "--find-peak", "100ms", "--json"])
+        .args(["--warmup", "0", "--seconds", "1", "--name", "peak", "--out"])
+        .arg(out.path())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the binary starts");
+    let folder = out.path().join("peak");
+    let second = || {
+        let names = folder.read_dir().into_iter().flatten().flatten();
+        let mut names = names.map(|entry| entry.file_name().into_string().expect("utf-8"));
+        names.any(|name| name.starts_with("02-"))
+    };
+    wait_until("no second load begins", second);
+    wait_until("the search goes on", || {
+        for load in children(child.id()) {
+            // It may have ended by now, but nobody has its id so soon.
+            let id = load.file_name().and_then(|id| id.to_str()?.parse().ok());
+            let _ = kill_process(id.and_then(Pid::from_raw).expect("an id"), Signal::KILL);
+        }
+        child.try_wait().expect("our child").is_some()
+    });
+    let output = child.wait_with_output().expect("our child");
+    assert_eq!(output.status.code(), Some(1));
+    let peak: Value = serde_json::from_slice(&output.stdout).expect("a result");
+    assert!(
+        peak["incomplete"].to_string().contains("signal 9"),
+        "{peak}"
+    );
+    assert!(peak["steps"][0].is_object() && folder.join("peak.json").exists());
 }
 
 #[test]

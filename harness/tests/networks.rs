@@ -172,7 +172,7 @@ esac
 "#;
 
 /// Of all threads: replicas are started by one of their own, which has ended.
-fn children(process: u32) -> Vec<PathBuf> {
+pub fn children(process: u32) -> Vec<PathBuf> {
     let threads = std::fs::read_dir(format!("/proc/{process}/task"));
     let threads = threads.into_iter().flatten().flatten();
     let lists = threads.map(|thread| std::fs::read_to_string(thread.path().join("children")));

@@ -17,7 +17,8 @@ pub fn section(folder: &Path) -> anyhow::Result<Option<Markup>> {
     let found = match (peak.rate_per_s, peak.not_held_per_s) {
         (Some(held), Some(above)) => format!("{} held, {} did not.", rate(held), rate(above)),
         (Some(held), None) => format!("{} held. Nothing above was judged.", rate(held)),
-        (None, _) => "No rate held.".to_owned(),
+        (None, Some(_)) => "No rate held.".to_owned(),
+        (None, None) => "No rate was judged.".to_owned(),
     };
     Ok(Some(html! {
         p {

@@ -1,6 +1,7 @@
 //! The process that plays the clients, from its start to its result.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Context;
 use synod_process::interrupt::{Interrupted, interrupted};
@@ -12,7 +13,7 @@ use synod_records::names;
 
 use super::found::{Clients, Found};
 use super::plan::Plan;
-use crate::cluster::show;
+use crate::cluster::{EXIT_MAX, SILENCE_MAX, next_event, show};
 use crate::process::{Launch, Process};
 use crate::run::witness::Witness;
 use crate::system::adapter::AdapterLoad;
@@ -29,44 +30,7 @@ pub async fn play(
 ) -> anyhow::Result<LoadResult> {
     let mut process = start(plan, found, folder)?;
     let witness = Witness::start().context("no thread beside the load")?;
-    let (mut result, mut ended_by) = (None, None);
-    while result.is_none() {
-        let line = tokio::select! {
-            line = process.line() => line?,
-            heard = interrupted(), if ended_by.is_none() => {
-                let Interrupted(word) = heard?;
-                progress.step(&format!("{word}: waiting for what is under way"));
-                process.send(&serde_json::to_string(&Order::Stop)?).await?;
-                ended_by = Some(word);
-                continue;
-            }
-        };
-        let Some(line) = line else {
-            return Err(match ended_by {
-                // There was no window yet.
-                Some(word) => Interrupted(word).into(),
-                None => process.end().await,
-            });
-        };
-        let event: Event = serde_json::from_str(&line)
-            .with_context(|| format!("the load printed `{line}`, which is not an event"))?;
-        show(&event, progress);
-        match event {
-            Event::Connected => process.send(&serde_json::to_string(&Order::Clock)?).await?,
-            Event::Clock { now_ns } => {
-                let at_ns = now_ns + AHEAD_NS;
-                process
-                    .send(&serde_json::to_string(&Order::Start { at_ns })?)
-                    .await?;
-            }
-            Event::Result(load) => result = Some(*load),
-            Event::WindowNear | Event::WindowStart | Event::Progress { .. } | Event::WindowEnd => {}
-        }
-    }
-    progress.clear();
-    process.finish().await?;
-    let mut load = result.context("the load ended without a result")?;
-    load.incomplete = ended_by.map(str::to_owned);
+    let mut load = follow(&mut process, SILENCE_MAX, progress).await?;
     if let Some(generator) = &mut load.generator {
         let seen = witness.end();
         // A system on another machine has not stood still with this one.
@@ -78,6 +42,51 @@ pub async fn play(
         // They are of a clock that means nothing to a reader.
         generator.pauses.clear();
     }
+    Ok(load)
+}
+
+/// Tells the process when to begin and to stop, and returns its result.
+async fn follow(
+    process: &mut Process,
+    silence_max: Duration,
+    progress: &Progress,
+) -> anyhow::Result<LoadResult> {
+    let mut ended_by = None;
+    let mut load = loop {
+        let event = tokio::select! {
+            event = next_event(process, silence_max) => event?,
+            heard = interrupted(), if ended_by.is_none() => {
+                let Interrupted(word) = heard?;
+                progress.step(&format!("{word}: waiting for what is under way"));
+                process.send(&serde_json::to_string(&Order::Stop)?).await?;
+                ended_by = Some(word);
+                continue;
+            }
+        };
+        let Some(event) = event else {
+            return Err(match ended_by {
+                // There was no window yet.
+                Some(word) => Interrupted(word).into(),
+                None => process.end().await,
+            });
+        };
+        show(&event, progress);
+        match event {
+            Event::Connected => process.send(&serde_json::to_string(&Order::Clock)?).await?,
+            Event::Clock { now_ns } => {
+                let at_ns = now_ns + AHEAD_NS;
+                process
+                    .send(&serde_json::to_string(&Order::Start { at_ns })?)
+                    .await?;
+            }
+            Event::Result(load) => break *load,
+            Event::WindowNear | Event::WindowStart | Event::Progress { .. } | Event::WindowEnd => {}
+        }
+    };
+    progress.clear();
+    // Its files are written, so the result holds whatever becomes of the process.
+    let _ = tokio::time::timeout(EXIT_MAX, process.reap()).await;
+    load.incomplete = ended_by.map(str::to_owned);
     Ok(load)
 }
 
@@ -135,5 +144,18 @@ fn start(plan: &Plan, found: &Found, folder: &Path) -> anyhow::Result<Process> {
                 logs_stdout: false,
             })
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_load_that_hangs_is_given_up() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut process = Process::asleep(folder.path());
+        let ended = follow(&mut process, Duration::from_millis(1), &Progress::new()).await;
+        assert!(ended.is_err_and(|error| error.to_string().contains("said nothing")));
     }
 }

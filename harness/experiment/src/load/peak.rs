@@ -22,7 +22,7 @@ pub struct Rung(u32);
 
 impl Rung {
     /// A hundred commands a second: with fewer, a p99 says little.
-    pub const LOWEST: Rung = Rung(96);
+    const LOWEST: Rung = Rung(96);
 
     /// The highest one that is not above `rate_per_s`.
     pub fn below(rate_per_s: f64) -> Rung {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use synod_process::environment::Build;
+use synod_process::failure::describe;
 use synod_process::interrupt::{Interrupted, is_heard};
 use synod_process::numbers::ratio;
 use synod_process::progress::{Progress, thousands};
@@ -49,8 +50,9 @@ impl Searcher<'_> {
         let closed =
             Load::closed(OUTSTANDING_DEFAULT, clients).sharing(self.plan.load.connections());
         let first = self.step(closed, &mut steps).await?;
+        expect_nothing_lost(&first, 1)?;
         let mut search = Search::new(Rung::below(first.throughput_per_s));
-        let mut spoiled = 0;
+        let (mut spoiled, mut failure) = (0, None);
         let found = loop {
             let rung = match search.next() {
                 Next::Found(found) => break found,
@@ -59,8 +61,13 @@ impl Searcher<'_> {
             let load = Load::open(rung.rate_per_s(), clients).sharing(self.plan.load.connections());
             let result = match self.step(load, &mut steps).await {
                 Err(error) if error.is::<Interrupted>() => break search.so_far(),
-                result => result?,
+                Err(error) => {
+                    failure = Some(describe(&error));
+                    break search.so_far();
+                }
+                Ok(result) => result,
             };
+            expect_nothing_lost(&result, steps.len())?;
             let step = steps.last_mut().context("a step was just made")?;
             if result.incomplete.is_some() {
                 step.held = None;
@@ -88,7 +95,7 @@ impl Searcher<'_> {
                 steps.last().and_then(|step| step.in_time).unwrap_or(0.0) * 100.0,
             ));
         };
-        Ok(self.peak(found, steps))
+        Ok(self.peak(found, steps, failure))
     }
 
     /// Offers one load, and notes what it said.
@@ -118,11 +125,6 @@ impl Searcher<'_> {
             .retain(|problem| !problem.starts_with(RATE_PROBLEM));
         result.ok = result.problems.is_empty();
         file::write(&folder.join(names::RESULT), &result)?;
-        anyhow::ensure!(
-            result.lost == 0,
-            "step {number}: {}",
-            result.problems.join("; ")
-        );
         let in_time = match rate_per_s {
             Some(rate) => Some(self.in_time(&folder, rate * u64::from(plan.seconds))?),
             None => {
@@ -170,7 +172,7 @@ impl Searcher<'_> {
             .then(|| "the load process was busy all the time".to_owned())
     }
 
-    fn peak(&self, found: Option<Rung>, steps: Vec<PeakStep>) -> Peak {
+    fn peak(&self, found: Option<Rung>, steps: Vec<PeakStep>, failure: Option<String>) -> Peak {
         let rate_per_s = found.map(Rung::rate_per_s);
         let failed = steps.iter().filter(|step| step.held == Some(false));
         let failed = failed.filter_map(|step| step.rate_per_s);
@@ -191,13 +193,21 @@ impl Searcher<'_> {
                 self.plan.seconds,
                 self.limit.as_millis()
             ),
-            incomplete: is_heard().then(|| "the search was interrupted".to_owned()),
+            incomplete: failure
+                .or_else(|| is_heard().then(|| "the search was interrupted".to_owned())),
             steps,
             command_line: self.plan.command_line.clone(),
             commit: Build::current().commit.to_owned(),
             unix_time_s: utc::unix_seconds_now(),
         }
     }
+}
+
+/// A system that loses writes has no peak.
+fn expect_nothing_lost(result: &RunResult, step: usize) -> anyhow::Result<()> {
+    let problems = &result.problems;
+    anyhow::ensure!(result.lost == 0, "step {step}: {}", problems.join("; "));
+    Ok(())
 }
 
 /// For people.
@@ -213,10 +223,8 @@ pub fn table(peak: &Peak) -> String {
             format!("{} commands/s; not {}", thousands(held), thousands(above))
         }
         (Some(held), None) => format!("{} commands/s, and maybe more", thousands(held)),
-        (None, _) => format!(
-            "none: not even {} commands/s",
-            thousands(Rung::LOWEST.rate_per_s())
-        ),
+        (None, Some(least)) => format!("none: not even {} commands/s", thousands(least)),
+        (None, None) => "none: no rate was judged".to_owned(),
     };
     rows.row("peak", &found);
     rows.row("judged by", &peak.rule);
