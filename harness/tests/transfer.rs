@@ -82,7 +82,7 @@ fn a_leader_that_stands_still_during_its_handover_does_not_hide_its_successor() 
     let (asked, is_seen) = std::thread::scope(|scope| {
         let asking = scope.spawn(|| files.admin(&transfer[..3]));
         wait_until("the handover does not begin", || {
-            asking.is_finished() || files.counter(leader, &metrics::TRANSFERS) > Some(0)
+            asking.is_finished() || files.counter(leader, metrics::TRANSFERS) > Some(0)
         });
         stand_still(&replicas[&leader]);
         kill_process(replicas[&next].id(), Signal::CONT).expect("our child");
