@@ -17,13 +17,16 @@ import subprocess
 import sys
 import time
 
+sys.dont_write_bytecode = True
+import clones
+
 TOP = pathlib.Path(__file__).resolve().parents[2]
 LIBRARIES = ("raft-rs", "openraft", "omnipaxos")
 SERVERS = ("etcd", "etcd-tuned", "etcd-batched", "zookeeper", "nats", "nats-default", "redis")
 
 
 def must(*command, **options):
-    done = subprocess.run(list(map(str, command)), **options)
+    done = subprocess.run(list(map(str, command)), env=clones.environment(), **options)
     if done.returncode != 0:
         raise SystemExit(f"{' '.join(map(str, command))} failed")
 

@@ -10,6 +10,7 @@ import pathlib
 import shutil
 import subprocess
 
+import clones
 from runs import at_least, at_most, client_cpu, cpu, median, ratios, slot_cpu, summary, throughput
 
 COMMIT = "a6c85f88144e"
@@ -32,11 +33,13 @@ NARROW_LOOPBACK = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link s
 def build():
     """Returns the program of that commit."""
     steps = [] if CHECKOUT.exists() else [(TOP, ["git", "clone", "--quiet", str(TOP), str(CHECKOUT)])]
-    steps.append((CHECKOUT, ["git", "checkout", "--quiet", COMMIT]))
+    # Without the flag, git would take the repository above a folder that is none.
+    steps.append((CHECKOUT, ["git", "--git-dir=.git", "checkout", "--quiet", COMMIT]))
     steps.append((CHECKOUT, ["cargo", "build", "--release", "--locked", "--target-dir", "target", "--package", "synod-harness"]))
     for folder, command in steps:
-        if subprocess.run(command, cwd=folder).returncode:
-            raise SystemExit(f"{' '.join(command)} failed; this row needs cargo, and a clone of Synod with its whole history")
+        if subprocess.run(command, cwd=folder, env=clones.environment()).returncode:
+            raise SystemExit(f"{' '.join(command)} failed; this row needs cargo, and a clone of Synod with its whole history. "
+                             f"If {CHECKOUT} is not such a clone, move it away")
     return CHECKOUT / "target/release/synod"
 
 

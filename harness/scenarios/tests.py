@@ -6,9 +6,12 @@
 
 import argparse
 import contextlib
+import functools
 import io
 import json
+import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -19,6 +22,8 @@ sys.dont_write_bytecode = True
 import by_hand
 import clients
 import pairs
+import patch
+import reference
 import runs
 import targets
 from runs import SYNOD, TCP
@@ -203,6 +208,53 @@ class Faults(unittest.TestCase):
         with mock.patch.object(pairs, "in_slices", return_value=[result]):
             pairs.together([made_up], argparse.Namespace(warmup=1, seconds=1, flags=[]))
         self.assertRegex(",".join(made_up.failures), "^[^,]*did not stop cleanly$")
+
+
+@unittest.skipUnless(shutil.which("git"), "there is no git")
+class Clones(unittest.TestCase):
+    """The scripts that build another version leave the user's repository as it is."""
+
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.top = pathlib.Path(folder.name)
+        self.git("init")
+        for text in ("old\n", "new\n"):
+            (self.top / "file").write_text(text)
+            self.git("add", "file")
+            self.git("commit", "--no-gpg-sign", "--no-verify", "--message", text)
+        self.as_in_a_hook = mock.patch.dict(os.environ, GIT_DIR=str(self.top / ".git"), GIT_WORK_TREE=str(self.top))
+
+    def git(self, *words):
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
+        command = ["git", "-c", "user.name=test", "-c", "user.email=test@localhost", *words]
+        return subprocess.run(command, cwd=self.top, env=environment, check=True, capture_output=True, text=True).stdout
+
+    def build_reference(self):
+        """The build itself fails, because the repository has no crate."""
+        places = {"TOP": self.top, "CHECKOUT": self.top / "reference", "COMMIT": self.git("rev-parse", "HEAD~").strip()}
+        quietly = functools.partial(subprocess.run, capture_output=True)
+        with mock.patch.multiple(reference, **places), mock.patch("subprocess.run", quietly), self.assertRaises((SystemExit, FileNotFoundError)):
+            reference.build()
+        self.assertEqual((self.top / "file").read_text(), "new\n")
+
+    def test_the_reference_is_not_checked_out_where_the_environment_points(self):
+        for _ in ("cloning", "with the clone"):
+            with self.as_in_a_hook:
+                self.build_reference()
+            self.assertEqual((self.top / "reference/file").read_text(), "old\n")
+
+    def test_the_reference_is_not_checked_out_above_a_folder_that_is_no_clone(self):
+        (self.top / "reference").mkdir()
+        self.build_reference()
+
+    def test_a_patch_is_not_applied_where_the_environment_points(self):
+        arguments = argparse.Namespace(out=self.top / "out", patch=self.top / "back.patch", system="raft-rs")
+        arguments.patch.write_text(self.git("diff", "HEAD", "HEAD~"))
+        with self.as_in_a_hook, mock.patch.multiple(patch, TOP=self.top, build=lambda checkout, _: checkout / "file"):
+            programs = patch.programs(arguments)
+        texts = [(folder / "file").read_text() for folder in (self.top, *programs.values())]
+        self.assertEqual(texts, ["new\n", "new\n", "old\n"])
 
 
 if __name__ == "__main__":
