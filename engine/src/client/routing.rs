@@ -87,6 +87,10 @@ impl Routing {
         self.unresigned = ReplicaSet::EMPTY;
     }
 
+    pub fn doubts_leader(&self) -> bool {
+        self.leader.is_some_and(|leader| self.is_doubted(leader))
+    }
+
     fn is_doubted(&self, replica: ReplicaId) -> bool {
         let is_replaced = self.unresigned.contains(replica) && self.leader != Some(replica);
         is_replaced || self.doubted.contains(replica)

@@ -175,6 +175,8 @@ impl Session {
             Reason::NotLeader | Reason::NotCurrent if self.config.reads.is_for_any_replica() => {
                 // All those that are connected may belong to a minority.
                 let is_lost = self.queries.on_not_current(now, self.config.retry_after_ns);
+                // The wait for a silent leader makes the next refusal a late one, although other followers may be current again.
+                let asks_leader = is_lost && !self.routing.doubts_leader();
                 if is_lost {
                     self.wishes_others = true;
                     self.routing.trust_all();
@@ -187,7 +189,7 @@ impl Session {
                     self.routing.doubt(from);
                 }
                 self.ask_next(now);
-                if is_lost {
+                if asks_leader {
                     self.routing.read_from_leader_unless(from);
                 }
                 self.queries.on_busy(now, unanswered.first, NOT_CURRENT_NS);

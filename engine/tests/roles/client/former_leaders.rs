@@ -63,22 +63,36 @@ fn not_current() -> ServerMessage {
     })
 }
 
-#[test]
-fn the_leader_is_asked_when_two_others_keep_refusing() {
+/// A client whose queries replicas 2 and 3 have refused every 10 ms, until it asked the leader at the time that is returned.
+fn refused_by_both_followers() -> (Session, Time) {
     let mut client = reading();
     client.on_connected(Time(0), ReplicaId(3));
-    let mut asked = ReplicaId(2);
-    let refusals = (0..100).position(|nth| {
-        let refusal = ServerMessage::Unanswered(Unanswered {
-            token: TOKEN,
-            first: CommandNumber(1),
-            reason: Reason::NotCurrent,
-        });
-        client.on_message(Time(nth * 10 * MS), asked, refusal);
-        let now = Time((nth + 1) * 10 * MS);
+    let (mut asked, mut now) = (ReplicaId(2), Time(0));
+    while asked != ReplicaId(1) && now < Time(1_000 * MS) {
+        client.on_message(now, asked, not_current());
+        now = now.plus(10 * MS);
         client.tick(now);
         (asked, _) = client.poll(now).expect("the pause is over");
-        asked == ReplicaId(1)
-    });
-    assert_eq!(refusals, Some(50));
+    }
+    (client, now)
+}
+
+#[test]
+fn the_leader_is_asked_when_two_others_keep_refusing() {
+    assert_eq!(refused_by_both_followers().1, Time(510 * MS));
+}
+
+#[test]
+fn a_silent_leader_and_a_follower_that_refuses_do_not_hide_the_other_follower() {
+    let (mut client, mut now) = refused_by_both_followers();
+    let mut asked = Vec::new();
+    while asked.len() < 2 && now < Time(3_000 * MS) {
+        now = now.plus(10 * MS);
+        client.tick(now);
+        for replica in sent(&mut client, now) {
+            asked.push(replica);
+            client.on_message(now, ReplicaId(2), not_current());
+        }
+    }
+    assert_eq!(asked, [2, 3]);
 }
