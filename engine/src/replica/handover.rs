@@ -31,7 +31,7 @@ impl Replica {
         let suits = |peer| {
             let place = (leader.ballot, self.expected_of(peer, 1));
             // Where disks are the limit, none is idle. One that keeps up will be idle once the open values are chosen.
-            let carries_load = self.carries_load(leader, peer);
+            let carries_load = self.carries_load(now, leader, peer);
             match suits(peer, &self.election, now, &self.config, place, carries_load) {
                 Ok(()) if self.lags(peer) => Err(TransferRefusal::Behind),
                 verdict => verdict,
@@ -193,13 +193,17 @@ impl Replica {
 
     /// Whether the disk of a peer is idle, or keeps up with a load. One that hangs would interrupt the clients in vain.
     fn disk_works(&self, now: Time, leader: &Leader, peer: ReplicaId) -> bool {
-        self.carries_load(leader, peer) || owes_nothing(peer, &self.election, now, &self.config)
+        self.carries_load(now, leader, peer)
+            || owes_nothing(peer, &self.election, now, &self.config)
     }
 
     /// Whether values are being chosen, and a peer stores them as fast.
-    fn carries_load(&self, leader: &Leader, peer: ReplicaId) -> bool {
+    fn carries_load(&self, now: Time, leader: &Leader, peer: ReplicaId) -> bool {
         let expected = self.expected_of(peer, 1);
-        let has_load = expected < self.slots.commit_index();
+        // Slow disks store less than one long value between two heartbeats.
+        let is_choosing =
+            leader.in_flight_slots() > 0 && leader.stuck_ns(now) < self.timeout_ns() / 2;
+        let has_load = is_choosing || expected < self.slots.commit_index();
         has_load && leader.acknowledged_by(peer) >= expected
     }
 
@@ -224,7 +228,7 @@ impl Replica {
             && could_elect
             && leader.in_flight_slots() > 0
             && leader.acknowledged_by(to) >= expected
-            && suits(to, election, now, config, (leader.ballot, expected), false).is_ok()
+            && suits(to, election, now, config, (leader.ballot, expected), true).is_ok()
             && let Some(handover) = &mut leader.handover
         {
             handover.is_urgent = true;

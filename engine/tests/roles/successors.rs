@@ -1,10 +1,81 @@
-//! Whom a leader asks after a handover has failed.
+//! Whom a leader asks to take over when disks are busy, and after a handover has failed.
 
-use synod_engine::ids::{ReplicaId, Time};
+use synod_engine::ids::{Ballot, ReplicaId, Time};
+use synod_engine::message::Message;
 use synod_engine::replica::Input;
+use synod_engine::wire::client::TransferRefusal;
 
-use super::one::{MS, One, accepted, config, promise};
-use super::transfer::{followed, following};
+use super::one::{MS, One, accepted, config, promise, request, to};
+use super::transfer::{followed, following, take_over};
+
+const BEHIND: Option<TransferRefusal> = Some(TransferRefusal::Behind);
+
+/// The heartbeat of a follower whose disk has much to write.
+fn busy(ballot: Ballot, commit_index: u64) -> Message {
+    let mut message = following(ballot, commit_index);
+    if let Message::Heartbeat(heartbeat) = &mut message {
+        heartbeat.unsynced_bytes = 4 << 20;
+    }
+    message
+}
+
+/// Why replicas 2 and 3 could not take over if their disks are busy.
+fn refusals(one: &mut One, own: Ballot) -> [Option<TransferRefusal>; 2] {
+    [2, 3].map(|peer| {
+        one.receive(peer, busy(own, one.replica.commit_index().0));
+        let to = Some(ReplicaId(peer));
+        one.replica.successor(Time(one.now), to).err()
+    })
+}
+
+#[test]
+fn a_busy_disk_is_no_obstacle_while_it_stores_as_fast_as_values_are_chosen() {
+    let (mut one, own) = followed(config(3));
+    assert_eq!(refusals(&mut one, own), [BEHIND, BEHIND]);
+    for slot in 2..20 {
+        one.at(10 * slot).step(Input::Entry(request(1).into()));
+        one.receive(2, accepted(own, slot));
+        one.receive(3, accepted(own, slot / 2));
+        one.tick();
+    }
+    assert_eq!(refusals(&mut one, own), [None, BEHIND]);
+}
+
+#[test]
+fn a_disk_that_stores_less_than_a_value_in_a_heartbeat_keeps_up_if_none_is_faster() {
+    let (mut one, own) = followed(config(3));
+    for slot in 2..6 {
+        one.at(50 * slot).receive(2, accepted(own, slot - 1));
+        one.step(Input::Entry(request(1).into()));
+        one.tick();
+    }
+    assert_eq!(refusals(&mut one, own), [None, BEHIND]);
+    one.now += 200 * MS;
+    assert_eq!(refusals(&mut one, own), [BEHIND, BEHIND]);
+}
+
+/// To give up would refuse clients for nothing, and each further attempt would meet the same backlog.
+#[test]
+fn a_backlog_that_outlasts_two_timeouts_is_left_to_a_successor_that_keeps_up() {
+    for (successor, expected) in [(3, Some(600 * MS)), (2, None)] {
+        let (mut one, own) = followed(config(3));
+        for _ in 0..20 {
+            one.step(Input::Entry(request(200_000).into()));
+        }
+        one.step(Input::HandOver(ReplicaId(successor)));
+        let began = one.now;
+        let asked_after = (2..8).find_map(|slot| {
+            one.now += 200 * MS;
+            one.receive(3, busy(own, slot - 1));
+            one.receive(2, following(own, 1));
+            let sent = one.tick();
+            one.receive(3, accepted(own, slot));
+            let asks = sent.contains(&to(&[successor], take_over(own, slot - 1)));
+            asks.then_some(one.now - began)
+        });
+        assert_eq!(asked_after, expected);
+    }
+}
 
 #[test]
 fn after_a_handover_that_failed_another_successor_is_chosen() {

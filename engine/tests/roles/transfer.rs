@@ -355,54 +355,6 @@ fn a_handover_may_take_three_times_as_long_while_values_are_still_being_chosen()
 }
 
 #[test]
-fn a_busy_disk_is_no_obstacle_while_it_stores_as_fast_as_values_are_chosen() {
-    let (mut one, own) = followed(config(3));
-    let verdicts = |one: &mut One| {
-        [2, 3].map(|peer| {
-            let mut owing = following(own, one.replica.commit_index().0);
-            if let Message::Heartbeat(heartbeat) = &mut owing {
-                heartbeat.unsynced_bytes = 4 << 20;
-            }
-            one.receive(peer, owing);
-            let to = Some(ReplicaId(peer));
-            one.replica.successor(Time(one.now), to).err()
-        })
-    };
-    let behind = Some(TransferRefusal::Behind);
-    assert_eq!(verdicts(&mut one), [behind, behind]);
-    for slot in 2..20 {
-        one.at(10 * slot).step(Input::Entry(request(1).into()));
-        one.receive(2, accepted(own, slot));
-        one.receive(3, accepted(own, slot / 2));
-        one.tick();
-    }
-    assert_eq!(verdicts(&mut one), [None, behind]);
-}
-
-/// To give up would refuse clients for nothing, and each further attempt would meet the same backlog.
-#[test]
-fn a_backlog_that_outlasts_two_timeouts_is_left_to_a_successor_that_keeps_up() {
-    for (successor, expected) in [(3, Some(600 * MS)), (2, None)] {
-        let (mut one, own) = followed(config(3));
-        for _ in 0..20 {
-            one.step(Input::Entry(request(200_000).into()));
-        }
-        one.step(Input::HandOver(ReplicaId(successor)));
-        let began = one.now;
-        let asked_after = (2..8).find_map(|slot| {
-            one.now += 200 * MS;
-            one.receive(3, following(own, slot - 1));
-            one.receive(2, following(own, 1));
-            let sent = one.tick();
-            one.receive(3, accepted(own, slot));
-            let asks = sent.contains(&to(&[successor], take_over(own, slot - 1)));
-            asks.then_some(one.now - began)
-        });
-        assert_eq!(asked_after, expected);
-    }
-}
-
-#[test]
 fn a_replica_whose_disk_hangs_is_not_preferred() {
     let mut config = config(3);
     config.preferred_leader = Some(ReplicaId(3));

@@ -87,7 +87,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/replica/handover.rs",
-            "let has_load = «expected < self.slots.commit_index()»",
+            "let has_load = «is_choosing || expected < self.slots.commit_index()»",
             "false",
         )],
     ),
