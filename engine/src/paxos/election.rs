@@ -150,15 +150,11 @@ impl Election {
     /// meantime.
     pub fn on_pause(&mut self, gap_ns: u64) {
         for heard in self.heard.iter_mut().flatten() {
-            if heard.silence.excuse(gap_ns) {
-                heard.disk_worked_at = heard.disk_worked_at.plus(gap_ns);
-            }
+            heard.disk_worked_at = heard.disk_worked_at.plus(heard.silence.excuse(gap_ns));
         }
-        if let Some((_, silence)) = &mut self.leader
-            && silence.excuse(gap_ns)
-        {
+        if let Some((_, silence)) = &mut self.leader {
             // Never due while the leader is alive; otherwise the replica would keep waking up for nothing.
-            self.campaign_at = self.campaign_at.plus(gap_ns);
+            self.campaign_at = self.campaign_at.plus(silence.excuse(gap_ns));
         }
     }
 

@@ -22,6 +22,7 @@ use crate::paxos::held::HeldByAll;
 use crate::paxos::linger::Linger;
 use crate::paxos::references::References;
 use crate::paxos::round_trips::RoundTrips;
+use crate::paxos::silence::Silence;
 use crate::paxos::slot_rate::SlotRate;
 use crate::paxos::thrift::{ReleaseTime, Thrift};
 use crate::paxos::throttle::Throttle;
@@ -57,8 +58,8 @@ pub struct Leader {
     flow: Flow,
     pub slowdown: Slowdown,
     thrift: Option<Thrift>,
-    /// When something was last chosen, a replica that is needed came closer, or this leadership began.
-    progress_at: Time,
+    /// The time since something was last chosen, a replica that is needed came closer, or this leadership began.
+    silence: Silence,
     pub slot_rate: SlotRate,
     pub gathering: Gathering,
     pub linger: Linger,
@@ -104,7 +105,7 @@ impl Leader {
             flow: Flow::default(),
             slowdown: Slowdown::new(now),
             thrift: Thrift::new(&config.timers, now),
-            progress_at: now,
+            silence: Silence::since(now),
             slot_rate: SlotRate::new(now, next.previous()),
             gathering: Gathering::new(&config.timers),
             linger: Linger::default(),
@@ -121,17 +122,19 @@ impl Leader {
     }
 
     pub fn progress_at(&self) -> Time {
-        self.progress_at
+        self.silence.began_at()
     }
 
     pub fn note_progress(&mut self, now: Time) {
-        self.progress_at = self.progress_at.max(now);
+        if now >= self.progress_at() {
+            self.silence = Silence::since(now);
+        }
     }
 
     /// How long values have been in flight without any being chosen.
     pub fn stuck_ns(&self, now: Time) -> u64 {
         self.in_flight.front().map_or(0, |oldest| {
-            now.since(oldest.proposed_at.max(self.progress_at))
+            now.since(oldest.proposed_at.max(self.progress_at()))
         })
     }
 
@@ -141,14 +144,14 @@ impl Leader {
         if let Some(oldest) = self.in_flight.front() {
             self.note_progress(oldest.proposed_at);
         }
-        self.progress_at = self.progress_at.plus(gap_ns);
+        self.silence.excuse(gap_ns);
         if let Some(handover) = &mut self.handover {
             handover.on_pause(gap_ns);
         }
         self.throttle.on_pause(gap_ns);
         self.slowdown.on_pause(gap_ns);
         for peer in &mut self.peers {
-            peer.stuck_since = peer.stuck_since.plus(gap_ns);
+            peer.silence.excuse(gap_ns);
         }
     }
 
@@ -382,7 +385,7 @@ impl Leader {
     /// Frees the window up to the commit index, and measures the length of the path. Returns how long the newest value
     /// took, if it is one that was proposed after this leader was established.
     pub fn on_chosen(&mut self, now: Time, commit_index: Slot) -> Option<u64> {
-        self.progress_at = now;
+        self.silence = Silence::since(now);
         self.change.take_if(|slot| *slot <= commit_index);
         let mut took_ns = None;
         while let Some(front) = self.in_flight.front().copied() {

@@ -3,17 +3,17 @@
 use crate::ids::Time;
 
 /// A replica that was suspended could not notice anything meanwhile, so that time is no evidence against others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Silence {
     began_at: Time,
-    is_excused: bool,
+    excused_ns: u64,
 }
 
 impl Silence {
     pub fn since(began_at: Time) -> Silence {
         Silence {
             began_at,
-            is_excused: false,
+            excused_ns: 0,
         }
     }
 
@@ -26,13 +26,12 @@ impl Silence {
         now.since(self.began_at)
     }
 
-    /// Takes a pause off, and returns whether it did. That is done only once, or a replica that is suspended again and again
-    /// would never notice that a peer is gone or that its disk hangs.
-    pub fn excuse(&mut self, gap_ns: u64) -> bool {
-        let is_first = !std::mem::replace(&mut self.is_excused, true);
-        if is_first {
-            self.began_at = self.began_at.plus(gap_ns);
-        }
-        is_first
+    /// Takes a pause off, and returns by how much that shortens the silence. Only the longest pause counts, or a replica that is
+    /// suspended again and again would never notice that a peer is gone or that its disk hangs.
+    pub fn excuse(&mut self, gap_ns: u64) -> u64 {
+        let more_ns = gap_ns.saturating_sub(self.excused_ns);
+        self.excused_ns += more_ns;
+        self.began_at = self.began_at.plus(more_ns);
+        more_ns
     }
 }

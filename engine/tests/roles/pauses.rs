@@ -1,7 +1,7 @@
 //! A replica that was suspended blames nobody else for that time.
 
 use synod_engine::ids::ReplicaId;
-use synod_engine::message::HeartbeatRole;
+use synod_engine::message::{HeartbeatRole, Message};
 use synod_engine::metrics;
 use synod_engine::replica::Input;
 
@@ -23,6 +23,22 @@ fn a_leader_that_was_idle_waits_for_a_value_from_before_its_pause() {
     assert!(one.replica.serves());
 }
 
+/// As when its control group is throttled. The followers still hear it, so they elect nobody else.
+#[test]
+fn a_leader_whose_turns_are_all_late_resends_and_then_gives_way() {
+    let (mut one, own) = followed(config(3));
+    one.step(Input::Entry(request(1).into()));
+    let mut has_resent = false;
+    let gives_way = (0..100).any(|_| {
+        pause(&mut one, 100);
+        for sent in [2, 3].map(|peer| one.receive(peer, following(own, 1))) {
+            has_resent |= (sent.iter()).any(|each| matches!(each.message, Message::Accept(_)));
+        }
+        !one.replica.serves()
+    });
+    assert_eq!((has_resent, gives_way), (true, true));
+}
+
 #[test]
 fn a_handover_outlasts_one_pause() {
     let (mut one, _) = followed(config(3));
@@ -33,6 +49,17 @@ fn a_handover_outlasts_one_pause() {
         one.count(metrics::TRANSFERS_FAILED)
     });
     assert_eq!(failed, [0, 1]);
+}
+
+#[test]
+fn a_short_pause_does_not_take_the_excuse_of_a_long_one() {
+    let (mut one, _) = followed(config(3));
+    one.step(Input::Entry(request(1).into()));
+    one.step(Input::HandOver(ReplicaId(2)));
+    for ms in [70, 3_000] {
+        pause(&mut one, ms);
+    }
+    assert_eq!(one.replica.hands_over_to(), Some(ReplicaId(2)));
 }
 
 #[test]

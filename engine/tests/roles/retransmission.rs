@@ -182,3 +182,17 @@ fn a_link_that_holds_useless_values_gets_new_ones_once_it_is_empty() {
     let is_sent = inputs.map(|input| one.step(input).iter().any(|sent| sent.to.contains(peer)));
     assert_eq!(is_sent, [false, false, true]);
 }
+
+#[test]
+fn a_value_is_not_late_because_the_one_before_waits_for_a_disk() {
+    let (mut one, own) = One::established(config(3));
+    one.step(Input::Entry(request(10).into()));
+    let mut unsynced = heartbeat(own, HeartbeatRole::Follower, 1);
+    if let Message::Heartbeat(heartbeat) = &mut unsynced {
+        heartbeat.received = Slot(2);
+    }
+    one.receive(2, unsynced.clone());
+    one.at(250).step(Input::Entry(request(10).into()));
+    let resent = [251, 450].map(|ms| slots(&one.at(ms).receive(2, unsynced.clone())));
+    assert_eq!(resent, [vec![], vec![3]]);
+}

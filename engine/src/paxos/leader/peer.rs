@@ -9,6 +9,7 @@ use crate::config::Config;
 use crate::flow::Flow;
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::paxos::round_trips::NEAR_NS;
+use crate::paxos::silence::Silence;
 use crate::paxos::thrift::Thrift;
 
 /// More than the frames of one slot add to its value.
@@ -36,9 +37,9 @@ pub struct Peer {
     pub round_trip_ns: u64,
     pub patience: Patience,
     pub lag: Lag,
-    /// The slot that its last heartbeat reported as received, and since when that has not changed.
+    /// The slot that its last heartbeat reported as received, and for how long that has not changed.
     pub received: Slot,
-    pub stuck_since: Time,
+    pub silence: Silence,
     /// So much is waiting for its disk that nothing more is sent.
     pub disk_is_behind: bool,
     /// The same for its link.
@@ -100,8 +101,9 @@ impl Peer {
 
     pub fn sent(&mut self, slot: Slot, bytes: usize, now: Time) {
         assert_eq!(slot, self.next, "a peer is sent slots in order");
-        if self.unacknowledged.is_empty() {
-            self.stuck_since = now;
+        // What only waits for its disk does not make this one late.
+        if self.unacknowledged.is_empty() || slot == self.received.next() {
+            self.silence = Silence::since(now);
         }
         self.next = slot.next();
         self.sent_below = self.sent_below.max(self.next);
@@ -121,7 +123,7 @@ impl Peer {
             }
             self.unacknowledged.pop_front();
             self.unacknowledged_bytes -= sent.bytes;
-            self.stuck_since = now;
+            self.silence = Silence::since(now);
             // What the peer has fetched meanwhile seems to have arrived sooner than anything can.
             let latency_ns = now.since(sent.at).max(self.round_trip_ns);
             self.patience.latency_ns = latency_ns;
@@ -146,7 +148,7 @@ impl Peer {
         self.stream = Stream::Flowing;
         self.unacknowledged.clear();
         self.unacknowledged_bytes = 0;
-        self.stuck_since = now;
+        self.silence = Silence::since(now);
     }
 }
 

@@ -5,6 +5,7 @@ use super::peer::Stream;
 use crate::config::Config;
 use crate::ids::{ReplicaId, Slot, Time};
 use crate::message::Heartbeat;
+use crate::paxos::silence::Silence;
 use crate::paxos::slots::Slots;
 
 impl Leader {
@@ -87,7 +88,7 @@ impl Leader {
             heartbeat.unsynced_bytes as usize >= config.limits.unsynced_bytes_max / 2;
         if received != peer.received {
             peer.received = received;
-            peer.stuck_since = now;
+            peer.silence = Silence::since(now);
             peer.patience.resends = 0;
         }
         if peer
@@ -113,7 +114,7 @@ impl Leader {
             if reachable {
                 peer.rewind(now, received.next());
             }
-        } else if received.next() < peer.next && now.since(peer.stuck_since) >= retransmit_ns {
+        } else if received.next() < peer.next && peer.silence.ns(now) >= retransmit_ns {
             if reachable {
                 peer.patience.resends += 1;
                 peer.rewind(now, received.next());

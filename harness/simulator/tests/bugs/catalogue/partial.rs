@@ -64,8 +64,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/paxos/election.rs",
-            "«heard.disk_worked_at.plus(gap_ns)»",
-            "heard.disk_worked_at",
+            "heard.disk_worked_at.plus(«heard.silence.excuse(gap_ns)»)",
+            "{ heard.silence.excuse(gap_ns); 0 }",
         )],
     ),
     Bug::tested(

@@ -206,8 +206,8 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             "engine/src/paxos/silence.rs",
-            "«!std::mem::replace(&mut self.is_excused, true)»",
-            "true",
+            "«gap_ns.saturating_sub(self.excused_ns)»",
+            "gap_ns",
         )],
     ),
 ];
