@@ -257,13 +257,14 @@ impl Admission {
         // and would never resend them.
         taken.next = taken.next.max(last.plus(1));
         let next = taken.next;
-        if let Some(limit) = over_limit_from(&request, next, limits) {
-            self.counters.refused_over_limit += 1;
-            return refuse(next, Reason::OverLimit { limit });
-        }
+        // This comes before the limits, whose refusal says that `next` will not be executed. A copy of it may be on its way.
         if request.first > next {
             self.counters.refused_gap += 1;
             return refuse(next, Reason::Gap);
+        }
+        if let Some(limit) = over_limit_from(&request, next, limits) {
+            self.counters.refused_over_limit += 1;
+            return refuse(next, Reason::OverLimit { limit });
         }
         let acknowledged = sessions.acknowledged(request.session).min(last.plus(1));
         if request.end() <= acknowledged {

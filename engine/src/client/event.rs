@@ -59,12 +59,12 @@ pub enum SessionError {
     Unknown(SessionId),
     /// A command, or the amount outstanding, exceeds what the replicas accept.
     #[error(
-        "the replica refuses command {} and all after it, because it exceeds a limit of {limit}: send smaller \
+        "the replica refuses command {} and all after it, because it or an earlier one exceeds a limit of {limit}: send smaller \
          commands or fewer at once, or raise the limit",
         number.0
     )]
     OverLimit {
-        /// The first command that was refused.
+        /// The first command that will certainly not be executed. Earlier ones may be, if they were sent to another leader before.
         number: CommandNumber,
         /// The limit, in bytes or in commands.
         limit: u32,

@@ -57,6 +57,8 @@ pub struct Session {
     cursor: CommandNumber,
     /// Commands from this number on have never been sent.
     sent_below: CommandNumber,
+    /// Those below were sent under an earlier leadership, and may be executed although the present leader refuses them.
+    uncertain_below: CommandNumber,
     /// Where the last resend started, until that command is acknowledged.
     resent_from: Option<CommandNumber>,
     paused_until: Option<Time>,
@@ -105,6 +107,7 @@ impl Session {
             held: HeldCommands::default(),
             cursor: first,
             sent_below: first,
+            uncertain_below: first,
             resent_from: None,
             paused_until: None,
             allowance: Allowance::UNLIMITED,
@@ -431,6 +434,7 @@ impl Session {
 
     /// Resends everything, to whichever replica is now the target.
     fn restart(&mut self, now: Time) {
+        self.uncertain_below = self.sent_below;
         self.rewind(self.runs.acknowledged());
         self.resent_from = None;
         self.paused_until = None;

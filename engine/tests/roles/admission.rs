@@ -262,6 +262,9 @@ fn requests_and_commands_have_limits_in_bytes() {
     assert_eq!(offer(1, 401), over(400));
     assert_eq!(offer(2, 401), over(400));
     assert_eq!(fixture.admission.counters.refused_over_limit, 4);
+    // The command before it is not to blame, and may still come.
+    let early = request(fixture.session, 2, 1, 401);
+    assert_eq!(fixture.offer(early), refused(1, Reason::Gap));
     let fits = request(fixture.session, 1, 2, 400);
     assert_eq!(fixture.offer(fits.clone()), RequestVerdict::Admit(fits));
     // Commands that make exactly the limit of a request.

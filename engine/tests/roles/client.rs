@@ -3,6 +3,7 @@
 mod busy;
 mod former_leaders;
 mod held;
+mod limits;
 mod overtaking;
 mod silence;
 

@@ -159,7 +159,7 @@ impl Session {
             }
             Reason::UnknownSession => self.fail(SessionError::Unknown(refused.session)),
             Reason::OverLimit { limit } => self.fail(SessionError::OverLimit {
-                number: refused.expected,
+                number: refused.expected.max(self.uncertain_below),
                 limit,
             }),
         }
