@@ -3,7 +3,7 @@
 
 use synod_engine::entry::VoterChange;
 use synod_engine::ids::{Ballot, Incarnation, ReplicaId, Slot};
-use synod_engine::message::{HeartbeatRole, Message, Record};
+use synod_engine::message::{Chosen, HeartbeatRole, Message, Record};
 use synod_engine::metrics;
 use synod_engine::replica::Input;
 
@@ -121,4 +121,17 @@ fn what_a_disk_of_before_still_holds_back_counts_as_its_own() {
     assert!(released.contains(&to(&[3], acknowledged)), "{released:?}");
     let promised = promise(leaders, 0, &[]);
     assert!(!released.contains(&to(&[3], promised)));
+}
+
+#[test]
+fn a_candidate_that_fetches_its_own_readmission_does_not_lead() {
+    let mut one = of_incarnation(0, None, ballot(1, 2));
+    let own = one.at(1_000).stand();
+    for peer in [2, 3] {
+        one.receive(peer, promise(own, 3, &[]));
+    }
+    let (from, values) = (Slot(3), vec![readmission(1, 7).encode()]);
+    one.receive(2, Message::Chosen(Chosen { from, values }));
+    assert!(one.replica.is_superseded());
+    assert_eq!(one.count(metrics::LEADERSHIPS), 0);
 }
