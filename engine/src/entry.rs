@@ -18,6 +18,7 @@
 
 use bytes::{Bytes, BytesMut};
 
+use crate::config::LEASE_HOLD_NS_MAX;
 use crate::ids::{CommandNumber, Incarnation, Owner, REPLICAS_MAX, ReplicaId, SessionId, Slot};
 use crate::message::Value;
 use crate::wire::client::{REQUEST_HEADER_BYTES, Request};
@@ -144,7 +145,8 @@ impl Entry {
 
     /// How long leaders have to wait according to this value, if it is about that. For most values this costs one comparison.
     pub fn lease_hold_ns(value: &Value) -> Option<u64> {
-        lease_of(&about_member(value)?)
+        // A faulty peer must not make all later leaders wait for ever.
+        Some(lease_of(&about_member(value)?)?.min(LEASE_HOLD_NS_MAX))
     }
 }
 

@@ -63,7 +63,6 @@
 //! The crash vectors of Michael, Ports, Sharma and Szekeres ("Recovering Shared Objects Without Stable Storage",
 //! DISC 2017) achieve the same with a number in every message. Here the log carries it.
 
-use crate::config::LEASE_HOLD_NS_MAX;
 use crate::entry::{Entry, Readmission, VoterChange};
 use crate::ids::{Incarnation, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot};
 use crate::message::Value;
@@ -114,7 +113,7 @@ impl Members {
             self.change(slot, change);
         }
         if let Some(hold_ns) = Entry::lease_hold_ns(value) {
-            self.lease_hold_ns = hold_ns.min(LEASE_HOLD_NS_MAX);
+            self.lease_hold_ns = hold_ns;
         }
     }
 

@@ -11,6 +11,8 @@ use crate::wire::client::{Queries, ReadMode, Reason};
 
 /// A replica that does not lead keeps queries for so many election timeouts at most. That is enough to ask the next leader.
 const PATIENCE_TIMEOUTS: u64 = 2;
+/// How soon a client asks again that a new leader refuses because it does not know its voters yet.
+const VOTERS_RETRY_US: u32 = 10_000;
 
 impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     #[inline(never)]
@@ -55,6 +57,10 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         }
         let confirmation = self.replica.next_confirmation();
         let is_for_leader = !mode.is_for_any_replica();
+        if is_for_leader && self.replica.awaits_voters() {
+            let retry_after_us = VOTERS_RETRY_US;
+            return Err(Reason::Busy { retry_after_us });
+        }
         let may_answer = self.serves() || is_for_leader && self.replica.awaits_leases();
         if let Some(confirmation) = confirmation.filter(|_| may_answer) {
             let has_seen_all = self.replica.told() <= self.state.applied();

@@ -33,7 +33,8 @@
 //! *c*, or answers as if it did. No clock takes part in this, so a new leader that stood still meanwhile does no harm: it
 //! is not confirmed any more.
 //!
-//! While a recovered value changes who votes, nothing is answered: the quorum that confirms might be one of the wrong voters.
+//! While a recovered value changes who votes, queries are refused as busy: the quorum that confirms might be one of the wrong voters. Nor would
+//! its confirmation count after the wait, because the new voters may have had another leader meanwhile.
 //!
 //! # How long
 //!
@@ -71,6 +72,8 @@ pub struct Leases {
     others_until: Option<Time>,
     /// Whether this leader has proposed its terms.
     pub has_proposed_terms: bool,
+    /// Whether it has recovered a value that changes who votes.
+    pub has_open_members: bool,
 }
 
 impl Leases {
@@ -81,6 +84,7 @@ impl Leases {
             started: now,
             others_until: None,
             has_proposed_terms: false,
+            has_open_members: false,
         }
     }
 

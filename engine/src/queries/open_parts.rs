@@ -64,7 +64,7 @@ fn with_parts_of<M: StateMachine>(
                     parts.push(machine.part(command)?);
                 }
             }
-            // The replicas that have confirmed this leader may not be the ones that count.
+            // No query is taken in while one of these is open.
             Entry::Readmit(_) | Entry::Change(_) => return None,
             // Queries see nothing of these.
             Entry::Open { .. }

@@ -1,6 +1,6 @@
 //! Leases on the side of the leader that has one, and of the one that comes after it ([`crate::paxos::lease`]).
 
-use crate::entry::Entry;
+use crate::entry::{Entry, Readmission, VoterChange};
 use crate::ids::Time;
 use crate::message::Value;
 use crate::output::Output;
@@ -38,6 +38,11 @@ impl Replica {
         self.leads() && self.leases.others_until().is_some()
     }
 
+    /// Whether such a leader does not know yet whose confirmation counts.
+    pub fn awaits_voters(&self) -> bool {
+        self.leases.has_open_members && self.awaits_leases()
+    }
+
     /// What a leader that waits for leases has recovered, from the slot after its commit index on: all values that earlier leaders
     /// may have chosen there. `None` if it has more of them than it could propose so far.
     pub fn recovered(&self) -> Option<impl Iterator<Item = &Value>> {
@@ -55,6 +60,9 @@ impl Replica {
         candidate: &Candidate,
         recovered: &[Value],
     ) {
+        self.leases.has_open_members = recovered.iter().any(|value| {
+            VoterChange::decode(value).is_some() || Readmission::decode(value).is_some()
+        });
         let members = self.slots.members();
         let recovered = recovered.iter().filter_map(Entry::lease_hold_ns);
         let hold_ns = recovered.fold(members.lease_hold_ns(), u64::max);

@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use synod_engine::config::Config;
+use synod_engine::config::{Config, LEASE_HOLD_NS_MAX};
 use synod_engine::driver::Driver;
 use synod_engine::entry::{Entry, VoterChange};
 use synod_engine::ids::{Ballot, ClientId, CommandNumber, Owner, ReplicaId, SessionId, Slot, Time};
@@ -293,9 +293,20 @@ fn while_it_is_open_who_votes_nothing_is_answered() {
     let mut values = recovered();
     values.push(VoterChange::Remove(ReplicaId(3)).encode());
     let mut leader = NewLeader::after(values);
-    leader.hear(10, vec![(ANN, get(1, &[b"b"]))]);
-    assert_eq!(leader.confirm(11, 1), []);
-    assert_eq!(leader.count(metrics::QUERIES_DEFERRED), 1);
+    let refused = leader.hear(10, vec![(ANN, get(1, &[b"b"]))]);
+    let [(ANN, ServerMessage::Unanswered(refusal))] = &refused[..] else {
+        panic!("it was taken in: {refused:?}");
+    };
+    assert!(matches!(refusal.reason, Reason::Busy { .. }), "{refusal:?}");
+}
+
+#[test]
+fn no_recovered_terms_make_a_leader_wait_longer_than_the_longest_lease_asks() {
+    let hold_ns = u64::MAX;
+    let mut leader = NewLeader::after(vec![Entry::Lease { hold_ns }.alone()]);
+    leader.turn(1 + LEASE_HOLD_NS_MAX / MS, Vec::new());
+    let replica = leader.driver.replica();
+    assert!(replica.leads() && !replica.awaits_leases());
 }
 
 #[test]

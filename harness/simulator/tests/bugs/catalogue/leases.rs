@@ -136,9 +136,9 @@ pub const BUGS: &[Bug] = &[
             },
         ),
         &[edit(
-            "engine/src/queries/open_parts.rs",
-            "Entry::Readmit(_) | Entry::Change(_) => «return None»,",
-            "{}",
+            "engine/src/replica/lease.rs",
+            "«self.leases.has_open_members» && self.awaits_leases()",
+            "false",
         )],
     ),
     Bug::new(
