@@ -124,7 +124,7 @@ fn offloads_with(keys: &str) -> Offloads {
 }
 
 /// With the packets of an Ethernet, and with the default driver whatever `SYNOD_TEST_DRIVER` says.
-fn configure(files: &Files, id: u8, keys: &str) {
+pub fn configure(files: &Files, id: u8, keys: &str) {
     let toml = files.replica_toml(id);
     let usual = toml.split("[transport]").next().expect("a first part");
     let toml = format!("mtu_max = 1452\n{usual}{SMALL_SEGMENTS}[transport]\n{keys}\n");

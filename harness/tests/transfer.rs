@@ -3,9 +3,13 @@
 use std::collections::BTreeMap;
 
 use rustix::process::{Signal, WaitOptions, kill_process, waitpid};
+use synod_engine::ids::ReplicaId;
+use synod_engine::wire::client::{ClientMessage, ServerMessage};
 use synod_node::metrics;
+use synod_transport::RawClient;
 
-use crate::common::{Files, Replica, SMALL_SEGMENTS, directory, wait_until};
+use crate::common::{Files, Replica, SMALL_SEGMENTS, block_on, directory, wait_until};
+use crate::fallbacks::configure;
 
 fn stand_still(replica: &Replica) {
     kill_process(replica.id(), Signal::STOP).expect("our child");
@@ -128,6 +132,43 @@ fn a_leader_hands_over_before_it_ends_and_not_to_a_replica_that_is_gone() {
     let logs = (1..=3).map(|id| std::fs::read_to_string(files.log(id)).expect("a log"));
     let told = format!("replica {left} takes over");
     assert!(logs.into_iter().any(|log| log.contains(&told)), "{told}");
+}
+
+/// Whether a client that knows only the leader hears of another one, after SIGTERM and before its connection ends.
+async fn hears_of_successor(files: &Files, id: u8, leader: &Replica) -> bool {
+    let (identity, cluster) = (files.client_identity(), files.cluster_id());
+    let address = ([127, 0, 0, 1], files.ports[usize::from(id) - 1]).into();
+    let connecting = RawClient::connect(&identity, cluster, address, ReplicaId(id));
+    let mut client = connecting.await.expect("it listens");
+    client
+        .write(&ClientMessage::Open { token: 1 }.encode())
+        .await;
+    client.read().await;
+    kill_process(leader.id(), Signal::TERM).expect("our child");
+    while let Some(frame) = client.read().await {
+        if let Ok(ServerMessage::Leader { leader, .. }) = ServerMessage::decode(frame)
+            && leader.is_some_and(|leader| leader.0 != id)
+        {
+            return true;
+        }
+    }
+    false
+}
+
+/// Those tasks run between two turns, so they send nothing of the last one.
+#[test]
+fn a_leader_behind_the_tasks_of_quinn_names_its_successor_before_it_ends() {
+    // On a busy machine, a handover may take longer than a leader waits for it.
+    wait_until("no leader names its successor", || {
+        let directory = directory();
+        let files = Files::make(directory.path(), 3);
+        for id in 1..=3 {
+            configure(&files, id, "driver = \"quinn\"");
+        }
+        let replicas = cluster(&files);
+        let leader = files.leader();
+        block_on(hears_of_successor(&files, leader, &replicas[&leader]))
+    });
 }
 
 #[test]

@@ -118,6 +118,7 @@ pub mod readiness;
 mod replica;
 mod replica_config;
 pub mod replica_file;
+mod retirement;
 #[cfg(feature = "slowdown")]
 mod slowdown;
 #[doc(hidden)]

@@ -8,7 +8,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use synod_engine::config::Config;
 use synod_engine::driver::Driver;
-use synod_engine::ids::{Lsn, ReplicaId, Time};
+use synod_engine::ids::{Lsn, Time};
 use synod_engine::message::SnapshotInfo;
 use synod_engine::recovery::{Hole, Recovery};
 use synod_engine::seams::{Arrival, Network, StateMachine};
@@ -34,6 +34,7 @@ use crate::losses::warn_of_losses;
 use crate::metrics;
 use crate::readiness;
 use crate::replica_config::ReplicaConfig;
+use crate::retirement::Retirement;
 use crate::stop::{FINISH_MAX, RETIRE_MAX};
 use crate::turn_watch::TurnWatch;
 
@@ -65,10 +66,8 @@ pub struct Member<N: Network, M: StateMachine> {
     told_over_limit: (u64, Time),
     /// Present if its metrics are served.
     scrapes: Option<Scrapes>,
-    /// It was told to end while it led.
-    is_retiring: bool,
-    /// The replica that it has asked to take over then. If that one fails to, one other is tried.
-    first_successor: Option<ReplicaId>,
+    /// Present if it was told to end while it led.
+    retirement: Option<Retirement>,
 }
 
 /// A member that is ready for its event loop, and what its disk told.
@@ -140,8 +139,7 @@ pub fn open<N: Links, S, M: StateMachine + Send + 'static>(
             catch_up: CatchUpWatch::default(),
             told_over_limit: (0, Time(0)),
             scrapes,
-            is_retiring: false,
-            first_successor: None,
+            retirement: None,
         },
         source,
         wal_event,
@@ -259,11 +257,8 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         }
         self.watch
             .end(|metric, micros| driver.note_metric(metric, micros));
-        let replica = self.driver.replica();
-        if let Some(failed) = self.first_successor.take_if(|_| replica.serves())
-            && replica
-                .successor(now, None)
-                .is_ok_and(|next| next != failed)
+        if let Some(retirement) = &mut self.retirement
+            && retirement.observe(self.clock.now(), self.driver.replica())
         {
             self.retire(now);
         }
@@ -281,7 +276,9 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
     }
 
     fn deadline(&self) -> Time {
-        self.driver.deadline()
+        let deadline = self.driver.deadline();
+        let ends_at = self.retirement.and_then(Retirement::ends_at);
+        ends_at.map_or(deadline, |at| at.min(deadline))
     }
 
     fn has_news(&mut self) -> bool {
@@ -300,11 +297,11 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         match self.driver.hand_over(now, None) {
             Ok(to) => {
                 tracing::info!("replica {} takes over", to.0);
-                self.first_successor = (!self.is_retiring).then_some(to);
-                self.is_retiring = true;
+                let first = self.retirement.is_none().then_some(to);
+                self.retirement = Some(Retirement::new(first));
             }
             Err(TransferRefusal::NotLeader) => {}
-            Err(TransferRefusal::UnderWay) => self.is_retiring = true,
+            Err(TransferRefusal::UnderWay) => self.retirement = Some(Retirement::new(None)),
             Err(why) => tracing::info!("this leader ends without a successor: {why}"),
         }
     }
@@ -314,12 +311,9 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
         Duration::from_nanos(3 * self.driver.replica().timeout_ns()).clamp(RETIRE_MIN, RETIRE_MAX)
     }
 
-    /// A leader stays until clients can be told who leads now.
     fn has_retired(&self) -> bool {
-        let replica = self.driver.replica();
-        let hands_over = replica.hands_over_to().is_some();
-        let successor_is_unknown = !replica.leads() && replica.leader().is_none();
-        !self.is_retiring || !hands_over && !successor_is_unknown
+        let ends_at = self.retirement.map(Retirement::ends_at);
+        ends_at.is_none_or(|at| at.is_some_and(|at| self.clock.now() >= at))
     }
 
     async fn close(self) -> anyhow::Result<()> {
