@@ -1,7 +1,7 @@
 //! Prepares segments in advance and recycles the files of dropped ones. These operations may block, so they run in the
 //! background.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -138,6 +138,8 @@ pub struct SegmentAllocator<D: Disk> {
     /// The names of recycled files.
     pub ready_files: VecDeque<String>,
     pub ready_files_max: usize,
+    /// Segments whose files are not used again: a page that can't be read behind the end of the WAL prevents the next start.
+    pub unreadable: BTreeSet<Sequence>,
     pub hints: Hints,
     /// Whether the event loop uses the same real disk, which is then left idle from time to time. Without a background
     /// thread there is nothing to make room for, and a simulation has no clock.
@@ -329,15 +331,17 @@ impl<D: Disk> SegmentAllocator<D> {
                 renamed => renamed?,
             }
             self.disk.sync_directory()?;
+            if self.unreadable.contains(&sequence) {
+                self.delete(&ready)?;
+                return Ok(Dropped { deleted: 1 });
+            }
             self.ready_files.push_back(ready);
         }
         let mut deleted = 0;
         // There is more than one if the limit was lowered, or if a crash occurred between renaming and deleting.
         while self.ready_files.len() > self.ready_files_max {
             if let Some(surplus) = self.ready_files.front() {
-                let is_waiting = || self.hints.is_waiting();
-                let removed = remove_gradually(&self.disk, surplus, self.throttled, is_waiting);
-                unless_gone(removed.map(drop))?;
+                self.delete(surplus)?;
                 self.ready_files.pop_front();
                 deleted += 1;
             }
@@ -346,6 +350,11 @@ impl<D: Disk> SegmentAllocator<D> {
             self.disk.sync_directory()?;
         }
         Ok(Dropped { deleted })
+    }
+
+    fn delete(&self, name: &str) -> io::Result<()> {
+        let is_waiting = || self.hints.is_waiting();
+        unless_gone(remove_gradually(&self.disk, name, self.throttled, is_waiting).map(drop))
     }
 
     /// A recycled file with the right size and a readable header. Others are deleted.

@@ -81,6 +81,7 @@ fn found<D: Disk>(
         next: Sequence::FIRST,
         ready_files: Default::default(),
         ready_files_max: 0,
+        unreadable: Default::default(),
         hints: Hints::default(),
         throttled: false,
         lacked_room: false,

@@ -104,6 +104,7 @@ impl<D: Disk> Segments<D> {
             next: recovered.next_sequence(),
             ready_files: recovered.ready_files.iter().cloned().collect(),
             ready_files_max: options.segments_recycled_max,
+            unreadable: recovered.unreadable.clone(),
             hints: hints.clone(),
             throttled: signal.is_some(),
             lacked_room: false,

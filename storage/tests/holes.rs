@@ -13,7 +13,7 @@ use synod_storage::memory::{MemoryBackend, MemoryDisk};
 use synod_storage::metrics;
 use synod_storage::{Hole, OpenError, initialise, initialise_readmitted, scan_disk};
 
-const SEGMENT_BYTES: u64 = 32 << 10;
+pub const SEGMENT_BYTES: u64 = 32 << 10;
 
 pub fn segment(number: u64) -> String {
     format!("wal-{number:016}.seg")
@@ -25,7 +25,7 @@ fn page(n: usize) -> std::ops::Range<usize> {
 }
 
 /// As a disk loses it: no stamp is left, so that it looks never written.
-fn zero(disk: &MemoryDisk, number: u64, group: usize) {
+pub fn zero(disk: &MemoryDisk, number: u64, group: usize) {
     disk.tamper(&segment(number), |bytes| bytes[page(group)].fill(0));
 }
 

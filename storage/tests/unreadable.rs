@@ -1,9 +1,12 @@
 //! A real disk reports most damage as an error of the read, and not as other bytes.
 
+use synod_engine::ids::Slot;
+use synod_engine::seams::Wal;
 use synod_storage::format::PAGE;
-use synod_storage::memory::MemoryDisk;
+use synod_storage::memory::{MemoryBackend, MemoryDisk};
 
-use crate::holes::{in_a_row, lost, refusal, segment};
+use crate::common::{accepted, options, scan_holes, trimmed};
+use crate::holes::{SEGMENT_BYTES, in_a_row, lost, refusal, segment};
 
 fn spoil(disk: &MemoryDisk, number: u64, page: u64) {
     disk.make_unreadable(&segment(number), page * PAGE as u64);
@@ -37,5 +40,18 @@ fn what_cannot_be_read_at_the_end_may_have_been_acknowledged() {
             said.contains(&place) && said.contains("cannot be read"),
             "{said}"
         );
+    }
+}
+
+#[test]
+fn a_file_with_a_page_that_cannot_be_read_is_not_used_again() {
+    let (disk, _, mut history) = in_a_row(12);
+    spoil(&disk, 1, 3);
+    let (mut wal, _) = MemoryBackend::open(&disk, options(SEGMENT_BYTES), &mut |_| {}).unwrap();
+    history.write(&mut wal, trimmed(12));
+    wal.trim(Slot(12));
+    for slot in 13..40 {
+        history.write(&mut wal, accepted(slot, 3000));
+        scan_holes(&disk).unwrap_or_else(|error| panic!("after slot {slot}: {error}"));
     }
 }

@@ -6,6 +6,7 @@ mod common;
 mod counters;
 mod groups;
 mod holes;
+mod late_writes;
 mod nonblocking;
 mod recovery_report;
 mod segments;

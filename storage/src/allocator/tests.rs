@@ -17,6 +17,7 @@ fn allocator<D: Disk>(disk: D) -> SegmentAllocator<D> {
         next: Sequence(1),
         ready_files: VecDeque::new(),
         ready_files_max: 1,
+        unreadable: BTreeSet::new(),
         hints: Hints::default(),
         throttled: false,
         lacked_room: false,

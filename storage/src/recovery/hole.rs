@@ -45,7 +45,8 @@ impl<D: Disk> Recovery<'_, D> {
         gap: &Gap,
     ) -> Result<Behind, OpenError> {
         let mut durable = Lsn::ZERO;
-        let mut written = false;
+        let (mut written, mut overlapping) = (false, None);
+        let expected = self.found.last.next();
         for (segment, summary) in summaries.iter().enumerate().skip(at.segment) {
             let SegmentFile::Readable { identity, .. } = summary.file else {
                 continue;
@@ -72,7 +73,7 @@ impl<D: Disk> Recovery<'_, D> {
                 end_is_known: next.is_some(),
             };
             let told = self.durable_in(&search);
-            if let Some((offset, header)) = self.alive_in(&search, told)? {
+            if let Some((offset, header)) = self.alive_in(&search, told, expected)? {
                 return Ok(Behind::Group {
                     segment,
                     offset,
@@ -83,7 +84,14 @@ impl<D: Disk> Recovery<'_, D> {
             if here {
                 let rest = &self.image[from..end];
                 written = group::any_written(rest, identity, from);
+            } else if self.alive_in(&search, told, Lsn::ZERO)?.is_some() {
+                overlapping.get_or_insert(summary);
             }
+        }
+        // A live group has lsns that were replayed already, so those were dead. No later group bounds what is lost.
+        if let Some(summary) = overlapping {
+            let why = "a group is lost that shows where the segment before it ends";
+            return Err(self.refused(summary, GROUPS_AT, why.to_string()));
         }
         Ok(Behind::Nothing { durable, written })
     }
@@ -105,13 +113,13 @@ impl<D: Disk> Recovery<'_, D> {
         group::read_header(sector, identity, offset, rest).ok()
     }
 
-    /// The first live and intact group of the open segment.
+    /// The first live and intact group of the open segment that does not begin before `expected`.
     fn alive_in(
         &self,
         search: &Search,
         durable: Lsn,
+        expected: Lsn,
     ) -> Result<Option<(u64, GroupHeader)>, OpenError> {
-        let expected = self.found.last.next();
         let image = &self.image[search.from..search.end];
         let complete = group::written_bytes(image, search.identity, search.from);
         let mut offset = search.from;
@@ -170,7 +178,13 @@ impl<D: Disk> Recovery<'_, D> {
         to: (usize, u64),
         gap: Gap,
     ) {
-        let first = self.found.last.next();
+        // Without the header that ends a segment, a dead group there may have been replayed in the place of those that are lost.
+        let follows_lost_groups = to.0 > at.segment && to.1 > GROUPS_AT
+            || to.0 > at.segment + 1 && header.preceding_end > GROUPS_AT;
+        let first = match self.found.last.next() {
+            next if next == header.first && follows_lost_groups => self.found.last,
+            next => next,
+        };
         self.found.carried = self.found.carried.max(header.carried);
         self.found.last = Lsn(header.first.0 - 1);
         // Not before now: the contents of these segments are in the hole, and do not go beyond what the header

@@ -138,6 +138,7 @@ impl<D: Disk> Recovery<'_, D> {
             {
                 Err(error) if is_unreadable(&error) && has_room => {
                     self.image.unreadable.insert((sequence, offset));
+                    self.found.unreadable.insert(sequence);
                     self.image[page].fill(0);
                 }
                 done => done?,

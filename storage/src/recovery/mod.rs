@@ -53,6 +53,7 @@ mod image;
 mod start;
 mod tail;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use synod_engine::ids::{Lsn, Slot};
@@ -93,7 +94,7 @@ pub enum Replayed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hole {
     /// The records from `first` up to but not including `next` are lost. A hole at the start of the WAL begins with 1,
-    /// because it is unknown how many of its records had been trimmed.
+    /// because it is unknown how many of its records had been trimmed. A dead record may have been replayed with the lsn `first`.
     pub first: Lsn,
     /// The first record after the hole.
     pub next: Lsn,
@@ -155,6 +156,8 @@ pub(crate) struct RecoveredLog {
     pub records: u64,
     pub bytes: u64,
     pub holes: Vec<Hole>,
+    /// The segments with a page that the disk could not read.
+    pub unreadable: BTreeSet<Sequence>,
     pub cut: Option<Cut>,
     pub index: Index,
     /// The number of used segments skipped because a snapshot covers them. They are never read, because if a group in
@@ -238,6 +241,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
                 records: 0,
                 bytes: 0,
                 holes: Vec::new(),
+                unreadable: BTreeSet::new(),
                 cut: None,
                 index: Index::default(),
                 segments_skipped: 0,

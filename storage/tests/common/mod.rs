@@ -73,8 +73,9 @@ pub fn scan_holes(disk: &MemoryDisk) -> Result<(Records, Vec<Hole>), OpenError> 
         }
         Replayed::Hole(hole) => {
             let from = next.unwrap_or(Lsn(1));
+            let follows_dead_record = hole.first.next() == from && hole.next == from;
             assert!(
-                hole.first == from && hole.next > from,
+                hole.first == from && hole.next > from || follows_dead_record,
                 "{hole:?} after {from:?}"
             );
             next = Some(hole.next);

@@ -90,7 +90,7 @@ pub const BUGS: &[Bug] = &[
             edit(TAIL, "if «self.found.last < durable» {", "false"),
             edit(
                 "storage/src/recovery/hole.rs",
-                "if let Some((offset, header)) = «self.alive_in(&search, told)?» {",
+                "if let Some((offset, header)) = «self.alive_in(&search, told, expected)?» {",
                 "None",
             ),
         ],
