@@ -249,6 +249,22 @@ fn a_replica_that_ends_sleeps_while_it_waits_for_its_peers() {
 }
 
 #[test]
+fn a_replica_that_ends_takes_no_callers_after_a_renewal() {
+    for at in [0, 2] {
+        let mut world = World::new(3, 14);
+        world.run(SECOND, false);
+        world.stop(1);
+        world.stop(2 - at);
+        world.endpoint(at).close("it ends");
+        world.revoke(at, 1);
+        world.start(2 - at);
+        // One of the two calls. This fails if turns follow each other without any time passing.
+        world.run(5 * SECOND, false);
+        assert!(world.endpoint(at).is_closed());
+    }
+}
+
+#[test]
 fn a_frame_for_which_its_lane_has_no_room_is_refused_and_counted() {
     let limits = Limits {
         data_queue_bytes_max: 100_000,

@@ -42,6 +42,10 @@ impl Credentials {
 impl Endpoint {
     /// Uses other certificates for new connections, and closes those whose certificate is revoked now.
     pub fn renew(&mut self, credentials: Credentials) {
+        // It would take callers again, and never answer them.
+        if self.is_closing {
+            return;
+        }
         self.accepting = credentials.accepting;
         let accepting = Some(Arc::new(self.accepting.clone()));
         self.connections.quic.set_server_config(accepting);
