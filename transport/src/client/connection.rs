@@ -57,6 +57,7 @@ impl Dialler {
         let mut sought = shared.sought();
         loop {
             until(&mut sought, |sought| sought.contains(replica)).await;
+            let renewals = self.credentials.renewals();
             let dialled = tokio::select! {
                 dialled = self.dial() => Some(dialled),
                 () = wanted.notified() => None,
@@ -105,14 +106,30 @@ impl Dialler {
                 _ => reason,
             };
             shared.disconnected(self.replica, reason, refused);
-            let pause = match refused {
-                Refusal::None if is_absent => self.absence(),
-                refused => self.persistence.pause(refused),
-            };
             tokio::select! {
-                () = tokio::time::sleep(pause) => {}
+                () = self.pause(refused, is_absent, renewals) => {}
                 () = wanted.notified() => {}
             }
+        }
+    }
+
+    /// Waits for the next attempt. A refusal that lasts says nothing about another address or another certificate.
+    async fn pause(
+        &mut self,
+        refused: Refusal,
+        is_absent: bool,
+        mut renewals: watch::Receiver<()>,
+    ) {
+        let lasts = refused == Refusal::Lasting;
+        let next = self.lookup.address();
+        let pause = match refused {
+            _ if lasts && self.clients.lock().replica(self.replica).is_untried(next) => return,
+            Refusal::None if is_absent => self.absence(),
+            refused => self.persistence.pause(refused),
+        };
+        tokio::select! {
+            () = tokio::time::sleep(pause) => {}
+            _ = renewals.changed(), if lasts => self.persistence.reset(),
         }
     }
 

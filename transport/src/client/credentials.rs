@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use synod_engine::ids::ClusterId;
+use tokio::sync::watch;
 
 use super::Client;
 use super::dialling::Dialling;
@@ -15,6 +16,7 @@ use crate::{Holder, IdentityError, TransportError};
 pub struct Credentials {
     cluster: ClusterId,
     current: Mutex<(Identity, Dialling)>,
+    renewals: watch::Sender<()>,
     counters: Counters,
 }
 
@@ -31,6 +33,7 @@ impl Credentials {
         Ok(Arc::new(Credentials {
             cluster,
             current: Mutex::new((identity.clone(), Dialling::new(identity)?)),
+            renewals: watch::Sender::new(()),
             counters: Counters::default(),
         }))
     }
@@ -38,6 +41,11 @@ impl Credentials {
     /// The settings for the next call.
     pub fn dialling(&self) -> Dialling {
         self.lock().1.clone()
+    }
+
+    /// It changes with the next renewal.
+    pub fn renewals(&self) -> watch::Receiver<()> {
+        self.renewals.subscribe()
     }
 
     fn lock(&self) -> MutexGuard<'_, (Identity, Dialling)> {
@@ -56,6 +64,7 @@ impl Renewable for Credentials {
         }
         let dialling = Dialling::new(&identity)?;
         *self.lock() = (identity, dialling);
+        self.renewals.send_replace(());
         Ok(())
     }
 

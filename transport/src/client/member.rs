@@ -178,7 +178,9 @@ impl Member {
             // Who waits notices that nobody will answer any more.
             Event::Unanswered { first, count } => {
                 let end = first.plus(count);
-                self.queries.retain(|(number, _)| *number >= end);
+                // Tens of thousands may expire one by one, so the others are not looked at.
+                let count = self.queries.partition_point(|(number, _)| *number < end);
+                self.queries.drain(..count);
             }
             Event::Replies(replies) => {
                 self.ready_commands += u64::from(replies.count);

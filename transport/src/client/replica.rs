@@ -73,6 +73,7 @@ impl ReplicaState {
         self.is_doubted = false;
         self.failure = None;
         self.lasting = false;
+        self.failed_at = [None, None];
         // It may replace a connection that answers no more. Whoever waits asks again.
         self.status.clear();
         self.order = None;
@@ -153,6 +154,12 @@ impl ReplicaState {
     /// Whether the refusal may be that of another process, because the replica is said to be at an address that was not tried yet.
     pub fn may_be_elsewhere(&self) -> bool {
         self.lasting && self.named.is_some() && !self.failed_at.contains(&self.named)
+    }
+
+    /// Whether attempts have failed since the last connection, but only at other addresses.
+    pub fn is_untried(&self, address: &Address) -> bool {
+        let mut failed_at = self.failed_at.iter().flatten();
+        self.failed_at[0].is_some() && failed_at.all(|failed| failed != address)
     }
 
     pub fn note_failed_at(&mut self, address: &Address) {

@@ -29,7 +29,7 @@ impl Client {
         self.shared().inquire();
     }
 
-    /// Asks `replica` to take a snapshot now. Its status shows when there is one. A replica whose inbox is full drops the request, so repeat it if none comes.
+    /// Asks `replica` to take a snapshot now. Its status shows when there is one. The request is lost if the connection breaks, so repeat it if none comes.
     pub async fn snapshot(&self, replica: ReplicaId) -> Result<(), ClientError> {
         // Waits for a connection.
         self.status(replica).await?;

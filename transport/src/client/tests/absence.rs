@@ -21,6 +21,7 @@ use crate::client::shared::Shared;
 use crate::client::turns::HANDSHAKES_MAX;
 use crate::handshake::HandshakeError;
 use crate::lookup::{Family, Lookup, Resolver};
+use crate::renewal::Renewable;
 
 /// Attempts of somebody who searches, which take half a second.
 const ATTEMPTS: usize = 10;
@@ -29,6 +30,7 @@ const DOUBT_MAX: Duration = Duration::from_secs(2);
 /// The connections of a process to one replica. Nobody drives them, so that the test answers the calls.
 struct Process {
     orders: Arc<Orders>,
+    credentials: Arc<Credentials>,
     /// Each with the number of its calls.
     clients: Vec<(Arc<Shared>, usize)>,
     /// Connections that could be used, with what QUIC would keep.
@@ -69,6 +71,7 @@ impl Process {
         Process {
             clients: (0..clients as u64).map(of_client).collect(),
             orders,
+            credentials,
             _up: Vec::new(),
         }
     }
@@ -92,6 +95,12 @@ impl Process {
             }
             self.orders.news.notified().await;
         }
+    }
+
+    /// Refuses the next call for good.
+    async fn refuse(&self) {
+        let call = self.next_calls().await.pop().expect("there is one");
+        let _ = call.answered.send(Err(HandshakeError::Expired));
     }
 
     /// Answers calls until this client has made so many. Nothing listens at the port, except that the last client was
@@ -336,4 +345,37 @@ async fn a_closed_port_at_another_address_does_not_hide_a_refusal() {
         (HandshakeError::Expired, false),
     ];
     assert!(HandshakeError::most_telling(has_moved).is_lasting());
+}
+
+/// The pauses after such refusals grow to half a minute.
+#[tokio::test]
+async fn a_client_that_was_refused_calls_at_once_with_a_renewed_certificate() {
+    let process = Process::new(1);
+    for _ in 0..3 {
+        process.refuse().await;
+    }
+    let identity = process.credentials.identity();
+    process.credentials.renew(identity).expect("the same name");
+    assert_eq!(process.calls().await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_refusal_at_one_address_does_not_delay_the_first_call_to_another_one() {
+    let process = Process::new(1);
+    for _ in 0..3 {
+        process.refuse().await;
+    }
+    let call = process.next_calls().await.pop().expect("there is one");
+    let moved = [(REPLICA, address(2).into())];
+    // The address of a listed replica is not learned.
+    process.clients[0].0.lock().replica(REPLICA).configured = false;
+    process.clients[0].0.learn(&moved);
+    let _ = call.answered.send(Err(HandshakeError::Expired));
+    let called: Vec<_> = process
+        .calls()
+        .await
+        .iter()
+        .map(|call| call.to.address)
+        .collect();
+    assert_eq!(called, [address(2)]);
 }
