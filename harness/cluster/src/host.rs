@@ -19,10 +19,11 @@ use tokio::sync::Mutex;
 
 use crate::answer::{behind_mark, skip_to_mark};
 use crate::inventory::{Connection, HostEntry};
+use crate::program::output_within;
 use crate::ssh::{self, Ssh};
 
 /// Far beyond what any short command takes.
-const COMMAND_MAX: Duration = Duration::from_secs(90);
+pub const COMMAND_MAX: Duration = Duration::from_secs(90);
 /// A slow line carries the executable in this time.
 const COPY_MAX: Duration = Duration::from_secs(900);
 const CARRY_BYTES: usize = 256 << 10;
@@ -134,15 +135,8 @@ impl Host {
         max: Duration,
     ) -> anyhow::Result<Output> {
         let name = self.name();
-        let output = match tokio::time::timeout(max, command.output()).await {
-            Ok(output) => output
-                .with_context(|| format!("host {name}: `{}` could not be started", words[0]))?,
-            Err(_) => anyhow::bail!(
-                "host {name}: `{}` did not end within {} s",
-                words[0],
-                max.as_secs()
-            ),
-        };
+        let output = output_within(command, max).await;
+        let output = output.with_context(|| format!("host {name}: `{}` failed", words[0]))?;
         match &self.way {
             Way::Ssh(ssh) if output.status.code() == Some(ssh::FAILED) => {
                 let error = ssh.explain(&output.stderr);
@@ -377,6 +371,7 @@ pub fn quoted(words: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
     use crate::inventory::Inventory;
 
     #[test]

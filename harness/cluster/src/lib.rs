@@ -28,6 +28,7 @@ mod members;
 pub mod network;
 mod owner;
 pub mod packet_filter;
+pub mod program;
 pub mod replicas;
 pub mod server;
 pub mod ssh;

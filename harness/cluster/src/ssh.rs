@@ -13,6 +13,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::answer::marked;
+use crate::program::output_within;
 
 /// The exit code of `ssh` itself, whatever the command's would have been.
 pub const FAILED: i32 = 255;
@@ -156,7 +157,9 @@ impl Ssh {
     pub async fn port(&self) -> anyhow::Result<u16> {
         let mut command = self.bare();
         command.args(["-G", "--", &self.target]);
-        let output = command.stdin(Stdio::null()).output().await?;
+        // The user's configuration may run programs (`Match exec`).
+        let output = output_within(command.stdin(Stdio::null()), CONNECT_MAX).await;
+        let output = output.with_context(|| format!("`ssh -G {}`", self.target))?;
         let said = String::from_utf8_lossy(&output.stdout);
         let port = said.lines().find_map(|line| line.strip_prefix("port "));
         let port = port.and_then(|port| port.parse().ok());

@@ -1,10 +1,10 @@
 //! Runs another program to its end, for a command that consists of others.
 
 use std::fs::File;
-use std::io::{Read, Seek};
+use std::io::{self, Read, Seek};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
@@ -61,6 +61,32 @@ pub fn output(command: &mut Command, stderr: Stderr) -> anyhow::Result<Output> {
     })
 }
 
+/// Like [`Command::output`], for a program that is not ours and may hang. It is killed after `max`, and the error is [`too_slow`].
+pub fn output_within(command: &mut Command, max: Duration) -> io::Result<Output> {
+    let (out, errors) = (tempfile::tempfile()?, tempfile::tempfile()?);
+    command.stdout(out.try_clone()?).stderr(errors.try_clone()?);
+    let (mut child, began) = (command.stdin(Stdio::null()).spawn()?, Instant::now());
+    while child.try_wait()?.is_none() {
+        if began.elapsed() >= max {
+            child.kill()?;
+            child.wait()?;
+            return Err(too_slow(max));
+        }
+        std::thread::sleep(POLL);
+    }
+    Ok(Output {
+        status: child.wait()?,
+        stdout: content(out)?,
+        stderr: content(errors)?,
+    })
+}
+
+/// The error for a program that was killed after `max`.
+pub fn too_slow(max: Duration) -> io::Error {
+    let why = format!("it did not end within {} s", max.as_secs_f64());
+    io::Error::new(io::ErrorKind::TimedOut, why)
+}
+
 /// The last thing that a program said, which is why it failed.
 pub fn complaint(output: &Output) -> String {
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -70,7 +96,7 @@ pub fn complaint(output: &Output) -> String {
     }
 }
 
-fn content(mut file: File) -> std::io::Result<Vec<u8>> {
+fn content(mut file: File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.rewind()?;
     file.read_to_end(&mut bytes)?;
@@ -92,5 +118,14 @@ mod tests {
         assert_eq!(complaint(&ended), "why");
         let missing = output(&mut Command::new("no-such-program"), Stderr::Kept);
         assert!(missing.unwrap_err().to_string().contains("no-such-program"));
+    }
+
+    #[test]
+    fn a_program_that_hangs_is_killed() {
+        let run = |script, max| output_within(Command::new("sh").args(["-c", script]), max);
+        let ended = run("head -c 300000 /dev/zero", Duration::from_secs(600));
+        assert_eq!(ended.unwrap().stdout.len(), 300_000);
+        let error = run("exec sleep 60", Duration::from_millis(50)).unwrap_err();
+        assert_eq!(error.to_string(), "it did not end within 0.05 s");
     }
 }

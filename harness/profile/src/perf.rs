@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
+use synod_process::child::output_within;
 use synod_process::failure::{one_line, usage};
 
 use crate::stacks::Stacks;
@@ -15,6 +16,10 @@ use crate::stacks::Stacks;
 pub const SAMPLES_PER_S: u32 = 3_989;
 /// perf ends within this time after its signal.
 const STOP_MAX: Duration = Duration::from_secs(20);
+/// An attempt to record nothing ends within this time.
+const ATTEMPT_MAX: Duration = Duration::from_secs(60);
+/// The same for reading a recording. perf may wait for a server of debug symbols meanwhile.
+const SCRIPT_MAX: Duration = Duration::from_secs(1_800);
 const POLL: Duration = Duration::from_millis(10);
 
 /// What perf may record here.
@@ -127,10 +132,10 @@ impl Perf {
         if self.scope == Scope::Machine {
             command.arg("--all-cpus");
         }
-        let output = command.args(["--", "true"]).output();
+        let output = output_within(command.args(["--", "true"]), ATTEMPT_MAX);
         output.map_err(|error| {
             usage(format!(
-                "perf does not start ({error}); remedy: install it (Debian: `apt install linux-perf`)"
+                "perf does not work ({error}); remedy: install it (Debian: `apt install linux-perf`)"
             ))
         })
     }
@@ -154,10 +159,8 @@ impl Perf {
 
 /// No counters of the CPU: samples come from a timer, and nothing is known about cache misses.
 fn hardware_limit() -> Option<String> {
-    let output = Command::new("perf")
-        .args(["stat", "--event", "cycles", "--", "true"])
-        .output()
-        .ok()?;
+    let words = ["stat", "--event", "cycles", "--", "true"];
+    let output = output_within(Command::new("perf").args(words), ATTEMPT_MAX).ok()?;
     let text = String::from_utf8_lossy(&output.stderr);
     (!output.status.success() || text.contains("not supported") || text.contains("not counted")).then(|| {
         "no hardware counters (usual in a virtual machine): samples come from a timer, cycles and cache misses are \
@@ -206,21 +209,11 @@ impl Recording {
 
     /// The samples of the process `pid` from `from` until `until`, in seconds of the monotonic clock.
     pub fn stacks(&self, pid: i32, from: f64, until: f64) -> anyhow::Result<Stacks> {
-        let output = Command::new("perf")
-            .args([
-                "script",
-                "--no-inline",
-                "--ns",
-                "--fields",
-                "time,ip,sym,dso",
-                "--pid",
-                &pid.to_string(),
-                "--input",
-            ])
-            .arg(&self.data)
-            .stdin(Stdio::null())
-            .output()
-            .context("perf does not start")?;
+        let mut script = Command::new("perf");
+        script.args(["script", "--no-inline", "--ns"]);
+        script.args(["--fields", "time,ip,sym,dso", "--pid", &pid.to_string()]);
+        script.arg("--input").arg(&self.data);
+        let output = output_within(&mut script, SCRIPT_MAX).context("perf script")?;
         anyhow::ensure!(
             output.status.success(),
             "perf script: {}",

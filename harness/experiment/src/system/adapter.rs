@@ -6,7 +6,8 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use anyhow::Context;
-use synod_cluster::host::{Host, complaint};
+use synod_cluster::host::{COMMAND_MAX, Host, complaint};
+use synod_cluster::program::output_within;
 use synod_process::failure::{NotInstalled, usage};
 use synod_records::load_file::{Load, LoadPart};
 use synod_records::mix::Mix;
@@ -89,8 +90,7 @@ impl Adapter {
             None => {
                 let mut command = Command::new(&self.program);
                 command.args(words).stdin(Stdio::null());
-                command.kill_on_drop(true).process_group(0);
-                let output = command.output().await;
+                let output = output_within(command.process_group(0), COMMAND_MAX).await;
                 let output = output.map_err(|error| usage(format!("{}: {error}", self.program)))?;
                 (output, String::new())
             }

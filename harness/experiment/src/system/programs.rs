@@ -5,9 +5,11 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::Context;
 use serde::Deserialize;
+use synod_process::child::output_within;
 use synod_process::environment::Build;
 use synod_process::failure::usage;
 use synod_process::progress::Progress;
@@ -18,6 +20,8 @@ const EXTERNAL_PACKAGE: &str = "synod-external";
 const EXTERNAL_PROGRAM: &str = "external";
 /// Names the folder of the baselines' sources where this program was not built from a checkout.
 const SOURCES_VARIABLE: &str = "SYNOD_BASELINES";
+/// A program that is only asked about itself ends within this time.
+const ANSWER_MAX: Duration = Duration::from_secs(60);
 /// The checkout that this program was built from.
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../baselines");
 
@@ -200,14 +204,12 @@ fn cargo_in(sources: &Path) -> Command {
 /// Debian has the program and the definitions that it imports in separate packages, so it is not enough to find it.
 fn has_protoc() -> bool {
     let protoc = std::env::var_os("PROTOC").unwrap_or_else(|| "protoc".into());
-    let tried = Command::new(protoc)
-        .args([
-            "--descriptor_set_out=/dev/null",
-            "google/protobuf/descriptor.proto",
-        ])
-        .stdin(Stdio::null())
-        .output();
-    tried.is_ok_and(|output| output.status.success())
+    let mut protoc = Command::new(protoc);
+    protoc.args([
+        "--descriptor_set_out=/dev/null",
+        "google/protobuf/descriptor.proto",
+    ]);
+    output_within(&mut protoc, ANSWER_MAX).is_ok_and(|output| output.status.success())
 }
 
 /// The executables that cargo's messages name.
@@ -227,10 +229,7 @@ fn executables(messages: &[u8]) -> Executables {
 impl Description {
     /// Asks a baseline's program, and refuses one that was optimised differently from this one.
     pub fn ask(system: System, program: &Path) -> anyhow::Result<Description> {
-        let output = Command::new(program)
-            .arg("--describe")
-            .stdin(Stdio::null())
-            .output()
+        let output = output_within(Command::new(program).arg("--describe"), ANSWER_MAX)
             .map_err(|error| usage(format!("{}: {error}", program.display())))?;
         let description: Description = serde_json::from_slice(&output.stdout).map_err(|_| {
             usage(format!(
