@@ -11,7 +11,7 @@ use crate::wire::client::{Queries, ReadMode, Reason};
 
 /// A replica that does not lead keeps queries for so many election timeouts at most. That is enough to ask the next leader.
 const PATIENCE_TIMEOUTS: u64 = 2;
-/// How soon a client asks again that a new leader refuses because it does not know its voters yet.
+/// While a new leader does not know its voters, its clients repeat their queries after this time.
 const VOTERS_RETRY_US: u32 = 10_000;
 
 impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {

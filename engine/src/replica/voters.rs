@@ -246,7 +246,7 @@ impl Replica {
 
     /// Who votes may have changed with what was just chosen. Must be called whenever the commit index has moved.
     pub(super) fn follow_voters(&mut self, now: Time) {
-        // It stores nothing any more, so it would send what it had accepted earlier as the values of its new ballot.
+        // A replica whose disk was replaced stores nothing any more. As a leader, it would send its old values under its new ballot.
         if !matches!(self.role, Role::Follower) && self.is_superseded() {
             self.step_down(now, LeaderEnd::Removed);
         }

@@ -371,7 +371,6 @@ pub fn quoted(words: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
     use crate::inventory::Inventory;
 
     #[test]
