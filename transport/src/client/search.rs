@@ -21,6 +21,8 @@ pub struct Search {
     up: ReplicaSet,
     /// Those that could not be reached when they were last tried.
     failed: ReplicaSet,
+    /// Those that refused these clients when they were last tried. Their next attempt may be half a minute away.
+    refusing: ReplicaSet,
     /// Those whose status somebody wants to know.
     asked: ReplicaSet,
     /// The newest leader known.
@@ -49,6 +51,7 @@ impl Search {
             trial: None,
             up: ReplicaSet::EMPTY,
             failed: ReplicaSet::EMPTY,
+            refusing: ReplicaSet::EMPTY,
             asked: ReplicaSet::EMPTY,
             leader: None,
             former: None,
@@ -88,12 +91,14 @@ impl Search {
     pub fn connected(&mut self, replica: ReplicaId) {
         self.up.insert(replica);
         self.failed.remove(replica);
+        self.refusing.remove(replica);
     }
 
     /// A connection has ended that was still wanted, or could not be established.
     pub fn failed(&mut self, replica: ReplicaId) {
         self.up.remove(replica);
         self.failed.insert(replica);
+        self.refusing.remove(replica);
         self.unheard.remove(replica);
         self.spare.take_if(|spare| *spare == replica);
         self.trial.take_if(|trial| *trial == replica);
@@ -101,6 +106,12 @@ impl Search {
             // It may be far behind when it is back.
             self.note_unfit(replica);
         }
+    }
+
+    /// The same, because the replica does not take these clients.
+    pub fn refused(&mut self, replica: ReplicaId) {
+        self.failed(replica);
+        self.refusing.insert(replica);
     }
 
     /// Its port has refused a packet. The connection may last for seconds, but nobody should count on an answer.
@@ -168,7 +179,8 @@ impl Search {
         self.is_lost = self.searches;
         // One that knows of no leader may be connected and never say anything.
         let is_away = |each: &ReplicaId| !self.up.contains(*each);
-        if !self.searches || self.unheard.iter().any(|each| is_away(&each)) {
+        let is_called = |each| is_away(&each) && !self.refusing.contains(each);
+        if !self.searches || self.unheard.iter().any(is_called) {
             return false;
         }
         let (before, away) = (self.unheard, self.replicas.iter().filter(is_away));

@@ -226,7 +226,10 @@ impl Shared {
         self.change(|core| {
             core.replica(replica).disconnected(reason, refused);
             core.each(|member| member.session.on_disconnected(replica));
-            core.search.failed(replica);
+            match refused {
+                Refusal::None => core.search.failed(replica),
+                Refusal::Crowded { .. } | Refusal::Lasting => core.search.refused(replica),
+            }
             core.seek();
         });
     }

@@ -151,6 +151,20 @@ fn one_that_says_nothing_does_not_keep_the_others_from_being_asked_again() {
 }
 
 #[test]
+fn neither_does_one_that_is_not_called_for_long_because_it_has_refused() {
+    let mut search = search();
+    search.connected(ReplicaId(1));
+    search.connected(ReplicaId(2));
+    search.refused(ReplicaId(3));
+    assert!(search.lose());
+    search.failed(ReplicaId(4));
+    search.failed(ReplicaId(5));
+    assert_eq!(search.sought(), set(&[1, 2, 3]));
+    assert!(search.lose());
+    assert_eq!(search.sought(), ReplicaSet::first(5));
+}
+
+#[test]
 fn each_follower_is_the_spare_of_as_many_connections() {
     let mut connections = [0; 5];
     for seed in 0..20 {
