@@ -20,7 +20,7 @@ pub struct Preference {
 }
 
 impl Preference {
-    /// The preferred replica stands because a leader has asked it to.
+    /// The preferred replica stands because a leader has asked it to, or has left that request unanswered.
     pub fn note_attempt(&mut self, now: Time) {
         self.attempted_at = now;
         self.attempts = (self.attempts + 1).min(FAILURES_MAX);

@@ -175,6 +175,9 @@ impl Replica {
         };
         if let Some(handover) = leader.handover {
             if handover.is_overdue(now, leader.progress_at(), self.timeout_ns()) {
+                if handover.is_asked && self.config.prefers(handover.to) {
+                    self.preference.note_attempt(now);
+                }
                 self.abandon_handover();
             } else if handover.is_held_up(now, self.timeout_ns()) {
                 self.leave_backlog_to(now, handover.to);

@@ -313,10 +313,10 @@ fn a_leader_gives_way_to_the_preferred_one_after_a_while() {
     };
     assert_eq!(tick(9_000), 0);
     assert_eq!(tick(10_000), 1);
-    // It did not take over, and is asked again only after the same time.
+    // It did not take over. Each attempt holds up the clients, so they become rarer.
     assert_eq!(tick(10_300), 1);
-    assert_eq!(tick(19_900), 1);
-    assert_eq!(tick(20_000), 2);
+    assert_eq!(tick(49_900), 1);
+    assert_eq!(tick(50_000), 2);
 }
 
 #[test]
