@@ -63,6 +63,7 @@
 //! The crash vectors of Michael, Ports, Sharma and Szekeres ("Recovering Shared Objects Without Stable Storage",
 //! DISC 2017) achieve the same with a number in every message. Here the log carries it.
 
+use crate::config::LEASE_HOLD_NS_MAX;
 use crate::entry::{Entry, Readmission, VoterChange};
 use crate::ids::{Incarnation, REPLICAS_MAX, ReplicaId, ReplicaSet, Slot};
 use crate::message::Value;
@@ -180,7 +181,8 @@ impl Members {
         Some(Members {
             voters,
             changed,
-            lease_hold_ns,
+            // As in the log: a faulty peer must not make this replica wait for ever when it leads.
+            lease_hold_ns: lease_hold_ns.min(LEASE_HOLD_NS_MAX),
             current,
         })
     }
@@ -227,6 +229,12 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_snapshot_makes_a_leader_wait_longer_than_the_longest_lease_asks() {
+        let members = Members::restored(ReplicaSet::first(3), Slot(1), u64::MAX, [].into_iter());
+        assert_eq!(members.unwrap().lease_hold_ns, LEASE_HOLD_NS_MAX);
+    }
 
     #[test]
     fn the_latest_readmission_counts() {
