@@ -8,8 +8,8 @@ use crate::output::{Incoming, PartForPeer};
 use crate::replica::Input;
 use crate::seams::{Network, Origin, SnapshotEvent, SnapshotStore, StateMachine, Wal};
 use crate::snapshot::{
-    Progress, RestoredState, SnapshotPace, SnapshotReader, SnapshotServer, SnapshotWriter,
-    WriteProgress, kept_bytes,
+    Progress, RestoreError, RestoredState, SnapshotPace, SnapshotReader, SnapshotServer,
+    SnapshotWriter, WriteProgress, kept_bytes,
 };
 use crate::state::State;
 use crate::wire::peer;
@@ -31,6 +31,8 @@ pub(super) struct Snapshots<S, M> {
     wake_at: Option<Time>,
     /// Frees a state that is no longer needed.
     dispose: fn(State<M>),
+    /// What was wrong with the last snapshot of a peer, until somebody has asked.
+    refusal: Option<RestoreError>,
     counters: Counters,
 }
 
@@ -63,6 +65,7 @@ impl<S, M: StateMachine> Snapshots<S, M> {
             pace: SnapshotPace::default(),
             wake_at: None,
             dispose: drop,
+            refusal: None,
             counters: Counters::default(),
         }
     }
@@ -105,6 +108,11 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
     /// How many snapshots were abandoned because commands overwrote too much. The log is not trimmed while that goes on.
     pub fn snapshots_over_limit(&self) -> u64 {
         self.snapshots.counters.over_limit
+    }
+
+    /// Why the snapshot of a peer could not be used, if that has happened since the last call. The download is then repeated.
+    pub fn take_snapshot_refusal(&mut self) -> Option<RestoreError> {
+        self.snapshots.refusal.take()
     }
 
     /// Runs first in a turn, to handle what the store has finished. A state received from a peer replaces this
@@ -306,8 +314,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
                 let StoreTask::Receive(_, reader) = &mut self.snapshots.task else {
                     return;
                 };
-                if reader.take(&bytes).is_err() {
-                    return self.refuse_download(now);
+                if let Err(why) = reader.take(&bytes) {
+                    return self.refuse_download(now, why);
                 }
                 self.snapshots.store.append(bytes);
             }
@@ -330,18 +338,20 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         let fits = |restored: &RestoredState<M>| {
             restored.checksum == snapshot.checksum && restored.state.applied() == snapshot.slot
         };
-        match reader.finish().ok().filter(fits) {
-            Some(restored) => {
+        match reader.finish() {
+            Ok(restored) if fits(&restored) => {
                 self.snapshots
                     .store
                     .finish(snapshot.checksum, Origin::Ahead);
                 self.snapshots.task = StoreTask::Received(snapshot, Box::new(restored));
             }
-            None => self.refuse_download(now),
+            Ok(_) => self.refuse_download(now, RestoreError::Malformed("another one was offered")),
+            Err(why) => self.refuse_download(now, why),
         }
     }
 
-    fn refuse_download(&mut self, now: Time) {
+    fn refuse_download(&mut self, now: Time, why: RestoreError) {
+        self.snapshots.refusal = Some(why);
         self.snapshots.store.abandon();
         self.snapshots.end_task();
         self.step(now, Input::DownloadFailed);

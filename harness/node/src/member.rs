@@ -64,6 +64,8 @@ pub struct Member<N: Network, M: StateMachine> {
     catch_up: CatchUpWatch,
     /// How many abandoned snapshots the operator has been warned of, and when the next warning may come.
     told_over_limit: (u64, Time),
+    /// When the next warning of a peer's snapshot may come.
+    refusals_quiet_until: Time,
     /// Present if its metrics are served.
     scrapes: Option<Scrapes>,
     /// Present if it was told to end while it led.
@@ -138,6 +140,7 @@ pub fn open<N: Links, S, M: StateMachine + Send + 'static>(
             leader_log: LeaderLog::new(),
             catch_up: CatchUpWatch::default(),
             told_over_limit: (0, Time(0)),
+            refusals_quiet_until: Time(0),
             scrapes,
             retirement: None,
         },
@@ -394,6 +397,15 @@ impl<N: Network, M: StateMachine> Member<N, M> {
     }
 
     fn watch_snapshots(&mut self, now: Time) {
+        if now >= self.refusals_quiet_until
+            && let Some(why) = self.driver.take_snapshot_refusal()
+        {
+            self.refusals_quiet_until = now.plus(WARNING_PAUSE_NS);
+            tracing::warn!(
+                "the snapshot of a peer can't be used and is fetched again: {why}; if this lasts, compare the releases and the \
+                 state machines of the replicas"
+            );
+        }
         let count = self.driver.snapshots_over_limit();
         let (told, quiet_until) = self.told_over_limit;
         if count > told && now >= quiet_until {

@@ -6,6 +6,7 @@ use synod_engine::message::{FetchSnapshot, SnapshotInfo, SnapshotPart};
 use synod_engine::replica::Input;
 use synod_engine::seams::Origin;
 use synod_engine::sessions::Sessions;
+use synod_engine::snapshot::RestoreError;
 use synod_engine::state::State;
 
 use super::*;
@@ -77,6 +78,15 @@ fn what_a_failed_download_has_built_is_not_dropped_within_the_turn() {
     // Nor does the state of a replica that ends delay its farewell.
     drop(driver.into_parts());
     assert_eq!(DISPOSED.load(Ordering::Relaxed), 2);
+}
+
+#[test]
+fn the_reason_for_refusing_a_download_is_told_once() {
+    let mut driver = driver_of(One::new(config(3)));
+    let newer = [&b"SYNOSNAP\x63\0\0\0"[..], &[0; 88]].concat();
+    offer(&mut driver, &[first_part(95, 100, newer)]);
+    let told = [(); 2].map(|()| driver.take_snapshot_refusal());
+    assert_eq!(told, [Some(RestoreError::Version { found: 99 }), None]);
 }
 
 /// As long as the store receives, the replica takes no snapshot of its own.
