@@ -471,7 +471,9 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
         self.ahead.retain(|ahead| *ahead >= slot);
         let superseded = self.complete.extract_if(.., |info| info.slot < slot);
         let mut gone: Vec<Slot> = superseded.map(|info| info.slot).collect();
-        gone.extend(self.waste.extract_if(.., |waste| *waste < slot));
+        // A later start would take a damaged one for its fallback, and drop the intact one before it.
+        let newest = (self.complete.iter()).fold(slot, |newest, info| newest.max(info.slot));
+        gone.extend(self.waste.extract_if(.., |waste| *waste < newest));
         if !gone.is_empty() {
             self.order(Job::Remove(gone));
         }

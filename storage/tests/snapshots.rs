@@ -256,6 +256,21 @@ fn what_the_engine_refuses_is_not_used_either() {
     assert!(notes[0].ends_with("there is no other"), "{notes:?}");
 }
 
+#[test]
+fn one_that_was_refused_is_removed_as_soon_as_there_is_a_newer_one() {
+    let (disk, _) = two();
+    let mut store = store(&disk);
+    store.restore(|info, _| {
+        (info.slot != Slot(20))
+            .then_some(())
+            .ok_or("no".to_string())
+    });
+    write(&mut store, 30, b"newer");
+    store.drop_below(Slot(10));
+    let files = disk.list().unwrap().into_iter().map(|(file, _)| file);
+    assert_eq!(Vec::from_iter(files), [name(Slot(10)), name(Slot(30))]);
+}
+
 /// Files of others and of other builds are told, not used, and not touched.
 #[test]
 fn foreign_files_and_other_versions_are_left_alone() {
