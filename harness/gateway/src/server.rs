@@ -16,7 +16,7 @@ use synod_process::failure::usage;
 use synod_process::{input, log};
 use synod_transport::{ClientConfig, ClientError};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -35,6 +35,8 @@ const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 const OUTSTANDING_MAX: u32 = 32_768;
 /// The most connections that can be allowed.
 pub const CONNECTIONS_MAX: usize = 30_000;
+/// Connections that wait to be accepted.
+const BACKLOG: u32 = 1_024;
 /// How long connections may take to end when the gateway stops.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long to wait when the system gives no more sockets.
@@ -77,12 +79,7 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
     let password = password
         .transpose()?
         .map(|password| Password::new(&password));
-    let listener = TcpListener::bind(options.listen).await.map_err(|error| {
-        usage(format!(
-            "--listen {}: {error}; is a Redis running there already?",
-            options.listen
-        ))
-    })?;
+    let socket = bind(options.listen).map_err(|error| taken(options.listen, &error))?;
     let config = ClientConfig {
         reads: options.reads.read_mode().unwrap_or_default(),
         outstanding_max: OUTSTANDING_MAX,
@@ -100,6 +97,9 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
         connected = connect(&gateway) => connected?,
         () = &mut stop => return Ok(()),
     }
+    // Not earlier: the kernel would keep the writes of clients that have given up, and they would be executed now.
+    let listener = socket.listen(BACKLOG);
+    let listener = listener.map_err(|error| taken(options.listen, &error))?;
     let tls = if gateway.acceptor.is_some() {
         "yes"
     } else {
@@ -132,6 +132,22 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
         gateway.cluster.close().await;
     }
     Ok(())
+}
+
+fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
+fn taken(address: SocketAddr, error: &io::Error) -> anyhow::Error {
+    usage(format!(
+        "--listen {address}: {error}; is a Redis running there already?"
+    ))
 }
 
 /// Whoever reaches the port can read and write everything.

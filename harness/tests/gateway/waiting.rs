@@ -1,12 +1,32 @@
 //! A gateway whose cluster has no place or no leader for it.
 
+use std::net::TcpStream;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Signal, kill_process};
 
 use super::{Gateway, start_all};
-use crate::common::{Files, directory, synod, wait_until};
+use crate::common::{Files, directory, free_port, synod, wait_until};
+
+/// Starts a gateway that won't be ready for now.
+fn start_waiting(files: &Files, address: &str, log: &Path) -> Gateway {
+    let child = synod()
+        .args(["gateway", "--exit-with-parent", "--listen", address])
+        .arg("--config")
+        .arg(files.client_config())
+        .stdin(Stdio::piped())
+        .stderr(std::fs::File::create(log).expect("a file"))
+        .spawn();
+    let child = child.expect("it starts");
+    Gateway { child, port: 0 }
+}
+
+fn attempts(log: &Path) -> u64 {
+    let said = std::fs::read_to_string(log).expect("its log");
+    said.matches("waiting for the cluster").count() as u64
+}
 
 #[test]
 fn a_gateway_that_finds_no_place_pauses_between_its_attempts() {
@@ -16,21 +36,27 @@ fn a_gateway_that_finds_no_place_pauses_between_its_attempts() {
     let _replicas = start_all(&files);
     let _first = Gateway::start(&files, &[]);
     let (log, started) = (directory.path().join("second.log"), Instant::now());
-    let child = synod()
-        .args(["gateway", "--exit-with-parent", "--listen", "127.0.0.1:0"])
-        .arg("--config")
-        .arg(files.client_config())
-        .stdin(Stdio::piped())
-        .stderr(std::fs::File::create(&log).expect("a file"))
-        .spawn();
-    let child = child.expect("it starts");
-    let _second = Gateway { child, port: 0 };
-    let attempts = || {
-        let said = std::fs::read_to_string(&log).expect("its log");
-        said.matches("waiting for the cluster").count() as u64
-    };
-    wait_until("it does not try again", || attempts() >= 2);
-    assert!(attempts() <= 1 + started.elapsed().as_secs());
+    let _second = start_waiting(&files, "127.0.0.1:0", &log);
+    wait_until("it does not try again", || attempts(&log) >= 2);
+    assert!(attempts(&log) <= 1 + started.elapsed().as_secs());
+}
+
+/// What a client sent now would be executed whenever a leader appears.
+#[test]
+fn nobody_can_connect_to_a_gateway_that_waits_for_its_cluster() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let toml = files.client_toml().replace("= 20000", "= 300");
+    std::fs::write(files.client_config(), toml).expect("written");
+    let (log, port) = (directory.path().join("gateway.log"), free_port());
+    let address = format!("127.0.0.1:{port}");
+    let _gateway = start_waiting(&files, &address, &log);
+    wait_until("it does not look for the cluster", || attempts(&log) > 0);
+    TcpStream::connect(&address).expect_err("nobody listens");
+    let _replicas = start_all(&files);
+    wait_until("it does not listen", || {
+        TcpStream::connect(&address).is_ok()
+    });
 }
 
 /// Its client would have given up by then.
