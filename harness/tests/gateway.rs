@@ -229,6 +229,27 @@ fn a_transaction_is_not_read_in_parts() {
     gets.atomic().exec(&mut client).expect_err("too long");
 }
 
+/// Such reads go through the log, where a reply that is too long is dropped.
+#[test]
+fn a_long_read_is_answered_in_parts_also_if_one_of_its_keys_has_just_ended() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let _replicas = start_all(&files);
+    for consistency in ["quorum", "log"] {
+        let gateway = Gateway::start(&files, &["--consistency", consistency]);
+        let (mut client, long) = (gateway.client(), vec![7_u8; 250_000]);
+        let mut sets = redis::pipe();
+        sets.cmd("SET").arg("k").arg(&long);
+        sets.cmd("SET").arg(&["brief", "x", "PX", "1"]);
+        sets.exec(&mut client).expect("set");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+        let mut get = redis::cmd("MGET");
+        let values = get.arg(&["k"; 20]).arg("brief").query(&mut client);
+        let values: Vec<Option<Vec<u8>>> = values.expect(consistency);
+        assert!(values == [vec![Some(long); 20], vec![None]].concat());
+    }
+}
+
 #[test]
 fn a_gateway_refuses_what_would_be_open_to_everybody() {
     let directory = directory();

@@ -146,8 +146,13 @@ impl Cluster {
                 _ => return hold(reply, shared, share),
             }
         }
-        let reply = self.write(connection, command, shared).await?;
-        hold(reply, shared, share)
+        match self.write(connection, command.clone(), shared).await {
+            Err(errors::DROPPED) if access == Access::Read => {
+                self.read_in_parts(connection, &command, shared, share)
+                    .await
+            }
+            reply => hold(reply?, shared, share),
+        }
     }
 
     async fn read(&self, question: Bytes, shared: &Shared) -> Replied {
@@ -171,19 +176,14 @@ impl Cluster {
         let (mut whole, mut parts) = (BytesMut::new(), vec![&steps[..]]);
         while let Some(part) = parts.pop() {
             let question = Steps::encode(now, part).expect("its keys are short enough");
-            let mut answer = self.read(question.clone(), shared).await?;
-            match StepsReply::decode(&answer) {
-                Some(StepsReply::Overdue) => {
-                    answer = self.write(connection, question, shared).await?;
+            let Some(answer) = self.read_part(connection, question, shared).await? else {
+                if part.len() == 1 {
+                    return Err(errors::LONG_REPLY);
                 }
-                Some(StepsReply::Dropped) if part.len() > 1 => {
-                    let (first, second) = part.split_at(part.len() / 2);
-                    parts.extend([second, first]);
-                    continue;
-                }
-                Some(StepsReply::Dropped) => return Err(errors::LONG_REPLY),
-                _ => {}
-            }
+                let (first, second) = part.split_at(part.len() / 2);
+                parts.extend([second, first]);
+                continue;
+            };
             // The first byte says that outcomes follow.
             let from = usize::from(!whole.is_empty());
             whole.extend_from_slice(answer.get(from..).unwrap_or_default());
@@ -197,6 +197,24 @@ impl Cluster {
             }
         }
         Ok(whole.freeze())
+    }
+
+    /// Returns `None` if the answer is too long.
+    async fn read_part(
+        &self,
+        connection: u64,
+        question: Bytes,
+        shared: &Shared,
+    ) -> Result<Option<Bytes>, &'static str> {
+        let answer = self.read(question.clone(), shared).await?;
+        match StepsReply::decode(&answer) {
+            Some(StepsReply::Overdue) => match self.write(connection, question, shared).await {
+                Err(errors::DROPPED) => Ok(None),
+                reply => reply.map(Some),
+            },
+            Some(StepsReply::Dropped) => Ok(None),
+            _ => Ok(Some(answer)),
+        }
     }
 
     /// All waits share one deadline, so that a client which waits a little longer gets a reply.
