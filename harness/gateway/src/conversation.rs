@@ -70,6 +70,11 @@ impl<'a> Conversation<'a> {
         let obeyed = match commands::find(arguments) {
             Ok(command) if self.may(command) => self.obey(command, arguments, batch),
             Ok(_) => Err(Complaint::NoPassword),
+            Err(_) if is_http(arguments.at(0)) => {
+                self.shared.counters.count(Event::ProtocolError);
+                self.refuse("ERR Protocol error: this port does not speak HTTP", batch);
+                return Next::Close;
+            }
             Err(complaint) => {
                 self.spoil();
                 Err(complaint)
@@ -294,4 +299,9 @@ impl<'a> Conversation<'a> {
             other => other,
         })
     }
+}
+
+/// A web page or a forged request can reach even a port on 127.0.0.1, and the lines of its body would pass for commands (CVE-2016-10517).
+fn is_http(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }

@@ -75,6 +75,11 @@ impl Draft {
         self.bytes.len()
     }
 
+    /// The memory that it occupies, which does not shrink when it returns to a mark.
+    pub fn held_bytes(&self) -> usize {
+        self.bytes.capacity()
+    }
+
     pub fn only_reads(&self) -> bool {
         self.only_reads
     }

@@ -45,7 +45,7 @@ impl Transaction {
 
     /// The memory that it occupies.
     pub fn held_bytes(&self) -> usize {
-        self.bytes() + self.items.capacity() * size_of::<Item>()
+        self.draft.held_bytes() + self.ready_bytes + self.items.capacity() * size_of::<Item>()
     }
 
     /// Adds a command to the store.

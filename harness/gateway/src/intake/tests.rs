@@ -326,6 +326,17 @@ fn commands_that_do_not_fit_together_are_sent_one_after_the_other() {
 }
 
 #[test]
+fn the_body_of_an_http_request_is_not_executed() {
+    let shared = shared(None);
+    for head in ["POST / HTTP/1.0", "PUT / HTTP/1.1\r\nHost: here"] {
+        let mut talk = Talk::new(&shared);
+        let replies = talk.send(format!("{head}\r\n\r\nset a 1\r\n").as_bytes());
+        assert!(replies.ends_with(b"HTTP\r\n"), "{replies:?}");
+        assert!(talk.is_over);
+    }
+}
+
+#[test]
 fn nobody_gets_in_without_the_password() {
     let shared = shared(Some("secret"));
     let mut talk = Talk::new(&shared);
@@ -414,6 +425,18 @@ fn replies_that_a_transaction_keeps_count_as_its_length() {
     let refused = talk.send(format!("{echo}\r\n").as_bytes());
     assert!(refused.starts_with(b"-ERR"), "{refused:?}");
     assert!(talk.send(b"exec\r\n").starts_with(b"-EXECABORT"));
+}
+
+#[test]
+fn the_memory_of_a_command_that_a_transaction_has_refused_is_counted() {
+    let shared = shared(None);
+    let mut talk = Talk::new(&shared);
+    talk.expect(&[("multi", "+OK")]);
+    let (value, key) = ("v".repeat(900_000), "k".repeat(65_536));
+    let words = ["mset", "a", &value, &key, "b"].map(|word| format!("${}\r\n{word}", word.len()));
+    talk.expect(&[(&format!("*5\r\n{}", words.join("\r\n")), "+QUEUED")]);
+    give_back(&mut talk.intake.input);
+    assert!(talk.intake.held_bytes() > value.len());
 }
 
 #[test]
