@@ -16,12 +16,12 @@ use super::arguments::{ChangeArguments, MemberArguments};
 
 pub async fn add(config: &ClientConfig, wanted: &MemberArguments) -> anyhow::Result<()> {
     let request = VoterRequest::Add(ReplicaId(wanted.replica));
-    run(config, wanted, request).await
+    run(config, wanted, request).await.map(drop)
 }
 
 pub async fn remove(config: &ClientConfig, wanted: &MemberArguments) -> anyhow::Result<()> {
     let request = VoterRequest::Remove(ReplicaId(wanted.replica));
-    run(config, wanted, request).await
+    run(config, wanted, request).await.map(drop)
 }
 
 /// The new replica comes first, so that there is never one less.
@@ -36,7 +36,12 @@ pub async fn replace(
             "a replica cannot take its own place: name another one",
         ));
     }
-    add(config, &MemberArguments { replica: new, how }).await?;
+    let addition = VoterRequest::Add(ReplicaId(new));
+    let added = run(config, &MemberArguments { replica: new, how }, addition).await?;
+    if how.dry_run && !added.was_so {
+        note!("the removal of replica {old} can only be judged once replica {new} is a member");
+        return Ok(());
+    }
     remove(config, &MemberArguments { replica: old, how }).await
 }
 
@@ -44,7 +49,7 @@ async fn run(
     config: &ClientConfig,
     wanted: &MemberArguments,
     request: VoterRequest,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Changed> {
     let client = Client::observe(config.clone()).map_err(failed)?;
     let is_dry = wanted.how.dry_run;
     let change = MembersChange { request, is_dry };
@@ -52,7 +57,9 @@ async fn run(
     let tell = |what: &str| note!("{what}");
     let changed = leadership::change_members(&client, change, until, tell).await;
     client.close().await;
-    say_result(wanted, &changed?, request)
+    let changed = changed?;
+    say_result(wanted, &changed, request)?;
+    Ok(changed)
 }
 
 fn say_result(
