@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use synod_records::run_result::READ_PROBLEM;
 
 use crate::common::{Files, Finished, directory, free_port, one_at_a_time, run, synod, wait_until};
 use crate::networks::children;
@@ -131,6 +132,20 @@ fn a_search_keeps_its_steps_if_a_later_load_fails() {
         "{peak}"
     );
     assert!(peak["steps"][0].is_object() && folder.join("peak.json").exists());
+}
+
+#[test]
+fn a_server_that_has_lost_a_key_has_no_peak() {
+    let stub = Stub::start(Faults {
+        misses_a_read: true,
+        ..Faults::default()
+    });
+    let flags = ["--reads", "0.5", "--find-peak", "100ms"];
+    let flags = [&flags[..], &["--seconds", "1"]].concat();
+    let finished = load(&stub.target(), directory().path(), &flags);
+    let complaint = finished.complaint();
+    assert_eq!(finished.code, Some(1), "{complaint}");
+    assert!(complaint.contains("step 1: ") && complaint.contains(READ_PROBLEM));
 }
 
 #[test]

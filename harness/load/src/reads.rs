@@ -4,6 +4,7 @@ use synod_engine::random::SplitMix64;
 use synod_engine::wire::client::{Answers, runs};
 use synod_node::choices::Consistency;
 use synod_records::mix::Mix;
+use synod_records::run_result::READ_PROBLEM;
 
 use crate::Shared;
 use crate::in_flight::{InFlight, Start};
@@ -101,7 +102,7 @@ impl Reads {
         for (number, answer) in (answers.first.0..).zip(runs(&answers.replies)) {
             anyhow::ensure!(
                 answer.first() == Some(&VALUE) || of_history == Some(number) || may_be_old,
-                "a read found nothing after slot {}, although every key had a value before",
+                "{READ_PROBLEM} after slot {}, although every key had a value before",
                 answers.applied
             );
         }

@@ -20,6 +20,8 @@ pub struct Faults {
     pub commands_per_s: Option<f64>,
     /// A key keeps the value that it had first, whatever it acknowledges.
     pub forgets: bool,
+    /// It finds nothing for the first key that it has and is asked for.
+    pub misses_a_read: bool,
     /// It wants to hear `secret`.
     pub has_password: bool,
     /// It follows another server.
@@ -44,6 +46,7 @@ struct Store {
     values: HashMap<Vec<u8>, Vec<u8>>,
     /// When the commands so far are done, if it is slow.
     busy_until: Option<Instant>,
+    has_missed: bool,
 }
 
 const STANDSTILL: Duration = Duration::from_secs(1);
@@ -137,6 +140,13 @@ impl Shared {
                     b"always"
                 };
                 [b"*2\r\n".to_vec(), bulk(&words[2]), bulk(value)].concat()
+            }
+            b"GET"
+                if self.faults.misses_a_read
+                    && store.values.contains_key(&words[1])
+                    && !std::mem::replace(&mut store.has_missed, true) =>
+            {
+                b"$-1\r\n".to_vec()
             }
             b"GET" => store
                 .values

@@ -14,7 +14,7 @@ use synod_process::utc;
 use synod_records::latencies::Latencies;
 use synod_records::load_file::Load;
 use synod_records::peak::{Peak, PeakStep, SCHEMA_VERSION};
-use synod_records::run_result::{LOAD_PROCESS_PROBLEM, RATE_PROBLEM, RunResult};
+use synod_records::run_result::{LOAD_PROCESS_PROBLEM, RATE_PROBLEM, READ_PROBLEM, RunResult};
 use synod_records::word::Word;
 use synod_records::{file, names};
 
@@ -206,7 +206,9 @@ impl Searcher<'_> {
 /// A system that loses writes has no peak.
 fn expect_nothing_lost(result: &RunResult, step: usize) -> anyhow::Result<()> {
     let problems = &result.problems;
-    anyhow::ensure!(result.lost == 0, "step {step}: {}", problems.join("; "));
+    // Servers that were not started for this load are not read back, so only their readers notice a loss.
+    let has_lost = result.lost > 0 || problems.iter().any(|each| each.contains(READ_PROBLEM));
+    anyhow::ensure!(!has_lost, "step {step}: {}", problems.join("; "));
     Ok(())
 }
 
