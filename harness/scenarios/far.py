@@ -66,6 +66,8 @@ def far_outages(runs):
         results = on_network(runs, WAN, ["--rate", 15_000, "--payload", 1024, "--leader", 1, "--fault", fault], seconds=10, warmup=2)
         figures[f"{name}: p99, ms"] = summary(p99(result) / 1000 for result in results)
         figures[f"{name}: mean latency, ms"] = summary(result["latency_us"]["mean"] / 1000 for result in results)
+        # Refused commands have no latency, so a build that refuses more looks faster.
+        figures[f"{name}: refused, %"] = summary(100 * result["offer"]["refused"] / result["offer"]["offered"] for result in results)
         figures[f"{name}: elections"] = summary(result["elections"] for result in results)
     runs.excuse_rate(before)
     return figures

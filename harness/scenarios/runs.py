@@ -49,10 +49,12 @@ class Runs:
         command = [*self.prefix, str(program or self.arguments.synod), *map(str, command)]
         sys.stderr.write(f"   {' '.join(command[1:])}\n")
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=seconds + SPARE_S)
-        try:
-            return json.loads(done.stdout)
-        except ValueError:
-            raise SystemExit(f"{' '.join(command)} failed:\n{done.stderr[-2000:]}")
+        with contextlib.suppress(ValueError):
+            result = json.loads(done.stdout)
+            # A profile is printed even if its run has failed, and does not say so.
+            if done.returncode == 0 or "problems" in result:
+                return result
+        raise SystemExit(f"{' '.join(command)} failed:\n{done.stderr[-2000:]}")
 
     def run(self, flags, subject=SYNOD, seconds=5, warmup=2):
         system, transport = subject

@@ -127,7 +127,7 @@ def kills(runs, load=("--rate", 5000)):
         "longest gap, ms": at_most(150, max(gaps)),
         # A gap is the longest pause up to the next kill, whatever its cause.
         "stalls while memory was taken back": {"value": sum(map(host_stalls, results))},
-        "longest write to a disk, ms": {"value": max(each["longest_persist_us"] for result in results for each in result["replica_gauges"].values()) / 1000},
+        "longest write of a process that was not killed, ms": {"value": max(each["longest_persist_us"] for result in results for each in result["replica_gauges"].values()) / 1000},
     }
 
 

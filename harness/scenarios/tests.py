@@ -21,6 +21,7 @@ from unittest import mock
 sys.dont_write_bytecode = True
 import by_hand
 import clients
+import far
 import pairs
 import patch
 import reference
@@ -169,6 +170,20 @@ class Faults(unittest.TestCase):
     def test_an_incomplete_run_gives_no_figure(self):
         with self.assertRaisesRegex(SystemExit, "replica 2"):
             MadeUpRuns(lambda _: {"problems": ["incomplete: replica 2 ended"]}).run([])
+
+    def test_neither_does_the_profile_of_a_run_that_failed(self):
+        failed = subprocess.CompletedProcess([], 1, stdout='{"processes": []}', stderr="7 commands were lost")
+        real = runs.Runs(argparse.Namespace(data=None, out=HERE, synod="synod"))
+        with mock.patch.object(subprocess, "run", return_value=failed), contextlib.redirect_stderr(io.StringIO()):
+            with self.assertRaisesRegex(SystemExit, "were lost"):
+                real.call(["profile"], 5)
+
+    def test_latencies_after_an_outage_come_with_the_share_that_was_refused(self):
+        made_up = MadeUpRuns(lambda _: {"offer": {"offered": 200, "refused": 50}})
+        with tempfile.TemporaryDirectory() as out:
+            made_up.arguments.out = pathlib.Path(out)
+            figures = far.far_outages(made_up)
+        self.assertEqual(figures["the leader dies: refused, %"]["value"], 25)
 
     def test_an_unfinished_row_is_remembered(self):
         with tempfile.TemporaryDirectory() as out, mock.patch.object(targets, "measure", side_effect=KeyError("slots")):
