@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -25,8 +26,8 @@ const ALIVE_COUNT: u32 = 4;
 /// An unused connection ends after this long.
 const PERSIST_S: u32 = 20;
 
-/// A socket's path has 108 bytes, and `ssh` adds a name of 40 and, while it makes it, 17 more.
-const CONTROL_FOLDER_BYTES_MAX: usize = 108 - 1 - 41 - 17;
+/// A socket's path has 108 bytes, of which its name takes up to 11. `ssh` adds 17 more while it makes it.
+const CONTROL_FOLDER_BYTES_MAX: usize = 108 - 1 - 11 - 17;
 /// What `tempfile` adds to a folder for temporary files.
 const CONTROL_NAME_BYTES: usize = "/synod-ssh-123456".len();
 
@@ -36,6 +37,8 @@ pub struct Settings {
     /// A folder for the sockets of the masters, readable by us alone. It goes with this; a master that still ends
     /// removes nothing of anyone else's.
     control: TempDir,
+    /// The name of the next socket. Two hosts may be one machine, and a master that finds its socket taken would never end.
+    next_socket: AtomicU32,
     /// Who works here, for the folders on the hosts.
     pub who: String,
 }
@@ -50,6 +53,7 @@ impl Settings {
         Ok(Settings {
             config: config.map(Path::to_owned),
             control,
+            next_socket: AtomicU32::new(0),
             who: who.to_owned(),
         })
     }
@@ -111,7 +115,8 @@ impl Ssh {
         add(&["-o", &format!("ConnectTimeout={CONNECT_S}")]);
         add(&["-o", &format!("ServerAliveInterval={ALIVE_INTERVAL_S}")]);
         add(&["-o", &format!("ServerAliveCountMax={ALIVE_COUNT}")]);
-        let path = settings.control.path().join("%C");
+        let socket = settings.next_socket.fetch_add(1, Ordering::Relaxed);
+        let path = settings.control.path().join(socket.to_string());
         add(&["-o", &format!("ControlPath={}", path.display())]);
         Ssh {
             arguments,
@@ -223,7 +228,7 @@ mod tests {
 
     #[test]
     fn sockets_have_a_short_and_plain_path() {
-        let long = format!("/{}", "x".repeat(60));
+        let long = format!("/{}", "x".repeat(70));
         for (temporary, expected) in [
             ("/tmp", "/tmp"),
             ("/var/tmp", "/var/tmp"),
@@ -233,6 +238,13 @@ mod tests {
         ] {
             assert_eq!(control_base(Path::new(temporary)), Path::new(expected));
         }
+    }
+
+    #[test]
+    fn two_hosts_that_are_one_machine_do_not_share_a_socket() {
+        let settings = Settings::new(None, "me").unwrap();
+        let [first, second] = [(); 2].map(|()| Ssh::new(&settings, "db1", None, None, None));
+        assert_ne!(first.arguments, second.arguments);
     }
 
     #[test]
