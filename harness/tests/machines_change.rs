@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use synod_process::folder_lock::FolderLock;
+
 use crate::common::{Finished, directory, free_port, one_at_a_time, run, wait_until};
 
 /// An inventory, its cluster, and the end of both.
@@ -254,6 +256,49 @@ fn a_host_that_has_lost_its_disk_returns_as_the_error_says() {
     lab.done(&["remove", "b"]);
     lab.done(&["add", "b"]);
     assert_eq!(lab.replicas().len(), 3);
+    lab.done(&["down"]);
+}
+
+#[test]
+fn a_host_that_takes_no_more_files_prevents_no_change() {
+    let _turn = one_at_a_time();
+    let lab = Lab {
+        directory: directory(),
+        port: free_port(),
+    };
+    lab.write(&["a", "b"]);
+    lab.done(&["up"]);
+    // Not even root can write to a folder.
+    let obstacle = lab.directory.path().join("a/synod-lab/client.toml.part");
+    std::fs::create_dir(obstacle).expect("made");
+    lab.write(&["a", "b", "c"]);
+    let replaced = lab.done(&["replace", "b", "c"]).stderr;
+    assert!(replaced.contains("without a host: host a"), "{replaced}");
+    lab.done(&["remove", "a"]);
+    assert_eq!(lab.replicas(), [(3, "c".to_owned())]);
+}
+
+#[test]
+fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
+    let _turn = one_at_a_time();
+    let lab = Lab {
+        directory: directory(),
+        port: free_port(),
+    };
+    lab.write(&["a"]);
+    lab.done(&["up"]);
+    lab.write(&["a", "b"]);
+    let path = lab.directory.path().join("lab.toml");
+    let inventory = std::fs::read_to_string(&path).expect("text");
+    std::fs::write(path, inventory + "replicas = 2\n").expect("written");
+    let other = FolderLock::take(&lab.directory.path().join("lab.state"), "test");
+    assert!(lab.cluster(&["add", "b"]).complaint().contains("at work"));
+    drop(other);
+    lab.done(&["kill", "a"]);
+    assert_ne!(lab.cluster(&["add", "b", "--wait", "1"]).code, Some(0));
+    lab.done(&["restart", "a"]);
+    let added = [(); 2].map(|()| lab.done(&["add", "b", "--json"]).json()["replica"].take());
+    assert_eq!(added, [2, 3]);
     lab.done(&["down"]);
 }
 

@@ -38,6 +38,7 @@ mod up;
 
 use anyhow::Context;
 use synod_process::failure::{describe, usage};
+use synod_process::folder_lock::FolderLock;
 use synod_process::interrupt::{self, unless_interrupted};
 
 use arguments::{ClusterArguments, ClusterCommand};
@@ -54,6 +55,16 @@ pub struct LeftOver(pub String);
 pub fn run(arguments: &ClusterArguments) -> anyhow::Result<()> {
     let mut inventory = Inventory::read(&arguments.inventory)?;
     let state = State::place(&inventory, arguments.state.as_deref());
+    // Each of these writes back the state that it has read.
+    let changes_state = matches!(
+        arguments.command,
+        ClusterCommand::Add { .. }
+            | ClusterCommand::Remove { .. }
+            | ClusterCommand::Replace { .. }
+            | ClusterCommand::Down { .. }
+    );
+    let lock = || FolderLock::take(state.folder(), "`synod cluster`");
+    let _lock = changes_state.then(lock).transpose()?;
     state.expect_of(&inventory)?;
     // A cluster is taken down whatever became of its inventory.
     if !matches!(arguments.command, ClusterCommand::Down { .. })

@@ -10,7 +10,7 @@ use synod_process::output::say;
 use tokio::time::Instant;
 
 use crate::arguments::ChangeArguments;
-use crate::fleet::{Fleet, all, each};
+use crate::fleet::{Fleet, all_of, each};
 use crate::folder::{Executable, Folder};
 use crate::host::complaint;
 use crate::install::{Installation, put_client_file};
@@ -69,7 +69,7 @@ impl Change<'_> {
             let (old, new): (Vec<_>, Vec<_>) = replicas.into_iter().partition(has_folder);
             let replicas = [only_ours(old, &started.cluster, &mut errors).await, new].concat();
             let Some(replica) = replicas.iter().find(|replica| replica.id.0 == id) else {
-                return Err(crate::fleet::all_of(errors));
+                return Err(all_of(errors));
             };
             for error in &errors {
                 note!("going on without a host: {}", describe(error));
@@ -78,14 +78,18 @@ impl Change<'_> {
             if is_new {
                 self.start(fleet, replica, &started, &executable).await?;
                 // From here on a repeated command goes on with it.
+                started.joining = Some(id);
                 self.state.write(&started)?;
                 fleet.keep();
             }
-            tell_hosts(&replicas, &started).await?;
-            replica.folder.install(&executable).await?;
+            tell_hosts(&replicas, &started).await;
+            prepare_to_ask(replica, &started, &executable).await?;
             self.ask(replica, &executable, "add", id).await
         })
         .await?;
+        if started.joining.take_if(|joining| *joining == id).is_some() {
+            self.state.write(&started)?;
+        }
         self.tell(host, id, &format!("has replica {id}, with a vote"))
     }
 
@@ -96,6 +100,10 @@ impl Change<'_> {
     /// Where the new replica goes, and whether it is new: an earlier command may have begun with it.
     fn place_on(&self, host: usize, started: &mut Started) -> anyhow::Result<(ReplicaPlace, bool)> {
         let on_host = |place: &&ReplicaPlace| place.host == host;
+        let here = || self.inventory.replicas.iter().filter(on_host);
+        if let Some(place) = here().find(|place| started.joining == Some(place.id.0)) {
+            return Ok((place.clone(), false));
+        }
         if let Some(place) = self.inventory.free.iter().find(on_host) {
             let id = started.next_id()?;
             let host = &self.inventory.hosts[host];
@@ -109,8 +117,7 @@ impl Change<'_> {
                 true,
             ));
         }
-        let last = self.inventory.replicas.iter().rfind(on_host);
-        match last {
+        match here().next_back() {
             Some(place) => Ok((place.clone(), false)),
             None => Err(usage(format!(
                 "host {} is to have no replica: give it roles = [\"replica\"]",
@@ -172,7 +179,7 @@ impl Change<'_> {
             .map(|place| (place.id.0, place.host))
             .partition(|(_, on)| *on == index);
         if leaving.is_empty() {
-            return Err(usage(format!("host {host} has no replica of this cluster")));
+            return Err(self.no_replica_on(host));
         }
         if staying.is_empty() {
             let remedy = "`synod cluster down` ends the cluster";
@@ -188,12 +195,7 @@ impl Change<'_> {
                 .partition(|replica| replica.host_index == index);
             let stay = only_ours(stay, &started.cluster, &mut errors).await;
             let executable = Arc::new(Executable::own()?);
-            let Some(asked) = stay.first() else {
-                return Err(crate::fleet::all_of(errors));
-            };
-            asked.folder.install(&executable).await?;
-            // It may have been away when a replica was added.
-            put_client_file(&asked.folder, &started).await?;
+            let asked = first_to_ask(&stay, &started, &executable, errors).await?;
             for (id, _) in &leaving {
                 self.ask(asked, &executable, "remove", *id).await?;
                 if self.arguments.dry_run {
@@ -207,7 +209,7 @@ impl Change<'_> {
             if self.arguments.dry_run {
                 return Ok(());
             }
-            tell_hosts(&stay, &started).await?;
+            tell_hosts(&stay, &started).await;
             match gone.first() {
                 Some(first) => {
                     let table = network::table(self.inventory);
@@ -227,7 +229,7 @@ impl Change<'_> {
         let leaving = self.inventory.host(old)?;
         let has_replica = |place: &ReplicaPlace| place.host == leaving;
         if !self.inventory.replicas.iter().any(has_replica) {
-            return Err(usage(format!("host {old} has no replica of this cluster")));
+            return Err(self.no_replica_on(old));
         }
         if old == new {
             return Err(usage("a host cannot take its own place: name another one"));
@@ -244,6 +246,14 @@ impl Change<'_> {
             ..*self
         };
         rest.remove(old).await
+    }
+
+    /// Its folder is not removed for it, since another host of the inventory may be the same machine.
+    fn no_replica_on(&self, host: &str) -> anyhow::Error {
+        let name = folder_name(self.inventory);
+        usage(format!(
+            "host {host} has no replica of this cluster; if its removal was interrupted, delete the folder {name} in its data directory"
+        ))
     }
 
     /// Has `synod admin` change the members, on a host of the cluster.
@@ -297,13 +307,41 @@ impl Change<'_> {
     }
 }
 
-/// Every host knows where the replicas are now.
-async fn tell_hosts(replicas: &[Placed], started: &Started) -> anyhow::Result<()> {
+/// The first replica whose host can run `synod admin`. `errors` says why further hosts are not among `replicas`.
+async fn first_to_ask<'a>(
+    replicas: &'a [Placed],
+    started: &Started,
+    executable: &Executable,
+    mut errors: Vec<anyhow::Error>,
+) -> anyhow::Result<&'a Placed> {
+    for replica in replicas {
+        match prepare_to_ask(replica, started, executable).await {
+            Ok(()) => return Ok(replica),
+            Err(error) => errors.push(error),
+        }
+    }
+    Err(all_of(errors))
+}
+
+async fn prepare_to_ask(
+    replica: &Placed,
+    started: &Started,
+    executable: &Executable,
+) -> anyhow::Result<()> {
+    replica.folder.install(executable).await?;
+    // It may have been away when a replica was added.
+    put_client_file(&replica.folder, started).await
+}
+
+/// Tells every host where the replicas are now. One whose disk is full or broken must not prevent its own replacement.
+async fn tell_hosts(replicas: &[Placed], started: &Started) {
     let told = each(folders(replicas), |folder| {
         let started = started.clone();
         async move { put_client_file(&folder, &started).await }
     });
-    all(told.await).map(|_| ())
+    for error in told.await.into_iter().filter_map(Result::err) {
+        note!("going on without a host: {}", describe(&error));
+    }
 }
 
 /// Waits until the removed replicas have ended, and removes what the cluster has on their host.

@@ -50,6 +50,9 @@ pub struct Started {
     /// The `data` directory that each replica was started in. Earlier builds did not write it.
     #[serde(default)]
     pub data: BTreeMap<String, PathBuf>,
+    /// The replica that was started by `add`, until it has its vote.
+    #[serde(default)]
+    pub joining: Option<u8>,
     /// The first builds did not write it.
     #[serde(default)]
     beginning: Option<Beginning>,
@@ -75,6 +78,7 @@ impl Started {
         self.replicas.remove(&id.to_string());
         self.hosts.remove(&id.to_string());
         self.data.remove(&id.to_string());
+        self.joining.take_if(|joining| *joining == id);
     }
 
     pub fn beginning(&self) -> anyhow::Result<&Beginning> {
@@ -195,6 +199,7 @@ impl State {
             replicas: replica_table(inventory),
             hosts: hosts().map(|(id, host)| (id, host.name.clone())).collect(),
             data: hosts().map(|(id, host)| (id, host.data.clone())).collect(),
+            joining: None,
             beginning: Some(Beginning {
                 founders,
                 options: options.clone(),

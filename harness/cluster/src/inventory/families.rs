@@ -47,7 +47,8 @@ fn addresses(name: &str, address: &str) -> Result<Vec<IpAddr>, Mistake> {
     let found = (address, 0).to_socket_addrs();
     let found: Vec<IpAddr> = found.map_or(Vec::new(), |all| all.map(|each| each.ip()).collect());
     if found.is_empty() {
-        let remedy = "write its IP address, or add it to /etc/hosts";
+        let remedy = "correct it, or add it to /etc/hosts; a machine that is gone needs its former address there until its \
+                      replicas are removed";
         return Err(
             format!("address `{address}` of host {name} cannot be resolved: {remedy}").into(),
         );
