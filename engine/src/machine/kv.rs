@@ -30,6 +30,7 @@ use deadlines::Deadlines;
 use table::Table;
 
 pub use outcome::{Outcome, Outcomes, StepsReply};
+pub use run::number;
 pub use steps::{Condition, Lifetime, Step, Steps, UnixMs};
 
 /// The kinds of pieces in a snapshot.

@@ -270,7 +270,11 @@ impl<'a> Conversation<'a> {
         if bytes > self.shared.command_bytes_max() {
             return Err(self.too_long());
         }
+        let must_be_new = !watch.is_empty() && self.reads_may_be_old();
         self.place(batch, |own| {
+            if must_be_new {
+                own.forbid_query();
+            }
             watch.put_conditions(transaction.draft.steps(), own)?;
             own.append(&transaction.draft);
             Ok(Part::Exec {

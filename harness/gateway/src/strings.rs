@@ -1,6 +1,6 @@
 //! The commands on keys and strings, as steps of the store. How many arguments there are was checked before.
 
-use synod_engine::machine::kv::{Condition, Lifetime, Step, UnixMs};
+use synod_engine::machine::kv::{Condition, Lifetime, Step, UnixMs, number};
 
 use crate::complaint::{Complaint, quote};
 use crate::draft::Draft;
@@ -11,6 +11,8 @@ type Drafted = Result<Shape, Complaint>;
 
 /// Later than this nothing ends; sums with it stay in range.
 const MS_MAX: u64 = 1 << 62;
+/// Redis refuses seconds that it can't turn into milliseconds.
+const PAST_S_MIN: i64 = i64::MIN / 1_000;
 
 pub fn get(arguments: Arguments<'_>, draft: &mut Draft) -> Drafted {
     draft.push(Step::Get {
@@ -323,6 +325,7 @@ fn end_key(
         })?;
     }
     let lifetime = match integer(arguments.at(2))? {
+        ..PAST_S_MIN if unit.starts_with(b"EX") => return Err(Complaint::ExpireTime(name)),
         // In the past: the key ends now.
         ..=0 => Lifetime::Until(UnixMs(0)),
         _ => read_lifetime(unit, arguments.get(2), name)?,
@@ -355,9 +358,5 @@ fn read_lifetime(
 }
 
 pub fn integer(text: &[u8]) -> Result<i64, Complaint> {
-    let text = std::str::from_utf8(text)
-        .ok()
-        .filter(|text| !text.starts_with('+'));
-    text.and_then(|text| text.parse().ok())
-        .ok_or(Complaint::NoInteger)
+    number(text).ok_or(Complaint::NoInteger)
 }

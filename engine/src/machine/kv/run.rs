@@ -168,8 +168,8 @@ fn follow(
     }
 }
 
-/// A number as it is written by [`ToString`] and in no other way, as in Redis.
-fn number(text: &[u8]) -> Option<i64> {
+/// Reads a number as it is written by [`ToString`] and in no other way, as Redis does.
+pub fn number(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let is_plain = match digits {
         [b'0'] => digits.len() == text.len(),

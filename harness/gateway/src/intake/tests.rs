@@ -130,6 +130,8 @@ fn numbers_are_counted_and_what_is_none_is_an_error() {
         ("decr n", ":41"),
         ("decrby n 50", ":-9"),
         ("incrby n x", no_integer),
+        ("incrby n 007", no_integer),
+        ("expire n -0", no_integer),
         ("incrby n 9223372036854775808", no_integer),
         (
             "decrby n -9223372036854775808",
@@ -176,6 +178,10 @@ fn keys_end_when_they_are_told_to() {
         ("set c 1 nx xx", "-ERR syntax error"),
         ("setex c 0 1", "-ERR invalid expire time in 'setex' command"),
         ("expire a 1 gt", "-ERR Unsupported option gt"),
+        (
+            "expire a -9223372036854776",
+            &in_set.replace("set", "expire"),
+        ),
         ("expire a 9 nx", ":0"),
         ("expire a 10 xx", ":1"),
         ("mget a b", "*2|$1|2|$1|1"),

@@ -1,6 +1,7 @@
 //! Transactions at their limits, and after errors.
 
 use super::*;
+use crate::batch::Access;
 
 const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.";
 
@@ -55,4 +56,17 @@ fn a_transaction_may_have_more_commands_than_a_batch() {
     assert!(talk.intake.held_bytes() > 5_000 * size_of::<crate::batch::Item>());
     let replies = talk.send(b"exec\n");
     assert!(replies.starts_with(b"*5000\r\n:1\r\n") && replies.ends_with(b":5000\r\n"));
+}
+
+#[test]
+fn what_was_watched_is_not_compared_with_a_stale_state() {
+    let shared = Shared::new(None, Consistency::Stale, 100);
+    for (before, access) in [("ping\n", Access::ReadAtOnce), ("watch a\n", Access::Write)] {
+        let mut talk = Talk::new(&shared);
+        talk.send(format!("{before}multi\nget a\n").as_bytes());
+        talk.intake.input.extend_from_slice(b"exec\n");
+        let mut batch = Batch::new(UnixMs(1));
+        talk.intake.take(&mut batch);
+        assert_eq!(batch.access(), access, "{before}");
+    }
 }
