@@ -7,10 +7,11 @@ import itertools
 import mmap
 import os
 import pathlib
+import subprocess
 import tempfile
 import time
 
-from runs import SYNOD, TCP, median, summary, throughput
+from runs import SYNOD, TCP, cpu, median, ratios, summary, throughput
 
 PAGE = 4096
 HUGE_PAGE = 2 << 20
@@ -20,6 +21,8 @@ WRITE_BYTES_MAX = 1 << 20
 # What the log adds to a command.
 LENGTH_BYTES = 4
 REPLICAS = 3
+# A thread that wakes up may interrupt one with a longer time slice. This needs Linux 6.12 and util-linux 2.41.
+LONG_SLICES = ["chrt", "--other", "--sched-runtime", "5000000", "0"]
 SECONDS = 1.5
 # Commands in flight, their size, and the network.
 LOADS = [(1024, 128, "ethernet"), (1024, 1024, "ethernet"), (1024, 128, None), (16384, 128, None)]
@@ -98,4 +101,30 @@ def first_write(runs):
             huge, small = runs.in_turns([functools.partial(alone, files, outstanding, 128, 1) for files in (from_huge, from_small)])
             ratios = (throughput(one) / throughput(other) for one, other in zip(huge, small))
             figures[f"{outstanding:,} x 128 B: huge / small"] = summary(ratios)
+    return figures
+
+
+def writers(runs):
+    """Ways in which a finished write waits less for a core: docs/decisions/96-who-finishes-a-write.md. Each system counts with its fastest."""
+    ways = {"default": ([], []), "a thread": ([], ["--backend", "blocking"])}
+    if subprocess.run(["env", *LONG_SLICES, "true"]).returncode == 0:
+        ways["long slices"] = (LONG_SLICES, [])
+
+    def run(outstanding, subject, prefix, flags):
+        runs.prefix = prefix
+        result = runs.run(["--outstanding", outstanding, *flags], subject, seconds=2, warmup=1)
+        runs.prefix = []
+        return result
+
+    figures, subjects = {}, {"Synod": SYNOD, "TCP": TCP}
+    for outstanding in (64, 1024, 16384):
+        cases = list(itertools.product(subjects, ways))
+        found = runs.in_turns([functools.partial(run, outstanding, subjects[who], *ways[way]) for who, way in cases])
+        found = dict(zip(cases, found))
+        for (who, way), figure in itertools.product(cases, (throughput, cpu)):
+            if way != "default":
+                figures[f"{outstanding:,}, {who}, {way}: {figure.__name__} / default"] = summary(ratios(found[who, way], found[who, "default"], figure))
+        fastest = [max((found[who, way] for way in ways), key=lambda results: median(results, throughput)) for who in subjects]
+        figures[f"{outstanding:,}: throughput / TCP, default"] = summary(ratios(found["Synod", "default"], found["TCP", "default"], throughput))
+        figures[f"{outstanding:,}: throughput / TCP, fastest ways"] = summary(ratios(*fastest, throughput))
     return figures

@@ -28,7 +28,7 @@ import sys
 sys.dont_write_bytecode = True
 from bad_clients import bad_clients, bad_clients_at_peak, storm_onset
 from bound import bound
-from disk import disk, first_write
+from disk import disk, first_write, writers
 from far import far_outages, far_reads, far_returns, far_snapshot, stalling_disks
 from gaps import absent_follower, follower_reads, gaps, waiting_client
 from many_clients import crowd, crowd_failover, greedy, held, idle, many_clients, overload, probes, returns, shared_connections
@@ -312,6 +312,7 @@ ROWS = [
     ("bound", "loopback, a protocol that costs nothing", 10, bound),
     ("disk", "the disk by itself, with the bytes of three replicas", 8, disk),
     ("first-write", "the disk by itself, by how its files were filled", 1, first_write),
+    ("writers", "a thread that writes the log, and longer time slices", 14, writers),
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("gathering", "with gathering, divided by without", 8, gathering),
     ("polling", "replicas that poll under load, and those of raft-rs", 12, polling),
