@@ -288,6 +288,7 @@ fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
     lab.write(&["a"]);
     lab.done(&["up"]);
     lab.write(&["a", "b"]);
+    lab.done(&["replace", "a", "b", "--dry-run"]);
     let path = lab.directory.path().join("lab.toml");
     let inventory = std::fs::read_to_string(&path).expect("text");
     std::fs::write(path, inventory + "replicas = 2\n").expect("written");

@@ -104,7 +104,9 @@ fn the_id_of_a_founder_is_given_to_a_machine_that_nobody_lists() {
     };
     let (first, _second) = (files.start(1, true), files.start(2, true));
     assert_eq!(files.client(&["put", "colour", "blue"]).code, Some(0));
-    admin(&["replace", "1", "2", "--dry-run"]);
+    wait_until("something stays in the way", || {
+        files.admin(&["replace", "1", "2", "--dry-run"]).code == Some(0)
+    });
     admin(&["replace", "1", "2"]);
     assert_eq!(first.ended(), Some(2));
 

@@ -78,7 +78,7 @@ impl Change<'_> {
             if is_new {
                 self.start(fleet, replica, &started, &executable).await?;
                 // From here on a repeated command goes on with it.
-                started.joining = Some(id);
+                started.joining.insert(id);
                 self.state.write(&started)?;
                 fleet.keep();
             }
@@ -87,7 +87,7 @@ impl Change<'_> {
             self.ask(replica, &executable, "add", id).await
         })
         .await?;
-        if started.joining.take_if(|joining| *joining == id).is_some() {
+        if started.joining.remove(&id) {
             self.state.write(&started)?;
         }
         self.tell(host, id, &format!("has replica {id}, with a vote"))
@@ -101,7 +101,7 @@ impl Change<'_> {
     fn place_on(&self, host: usize, started: &mut Started) -> anyhow::Result<(ReplicaPlace, bool)> {
         let on_host = |place: &&ReplicaPlace| place.host == host;
         let here = || self.inventory.replicas.iter().filter(on_host);
-        if let Some(place) = here().find(|place| started.joining == Some(place.id.0)) {
+        if let Some(place) = here().find(|place| started.joining.contains(&place.id.0)) {
             return Ok((place.clone(), false));
         }
         if let Some(place) = self.inventory.free.iter().find(on_host) {
@@ -235,12 +235,14 @@ impl Change<'_> {
             return Err(usage("a host cannot take its own place: name another one"));
         }
         self.add(new).await?;
-        let mut inventory = self.inventory.clone();
-        if !self.arguments.dry_run {
-            inventory.replicas.append(&mut inventory.free);
-            let started = self.started()?;
-            inventory.follow(&started.replicas, &started.hosts)?;
+        if self.arguments.dry_run {
+            note!("the removal of host {old} can only be judged once host {new} has a vote");
+            return Ok(());
         }
+        let mut inventory = self.inventory.clone();
+        inventory.replicas.append(&mut inventory.free);
+        let started = self.started()?;
+        inventory.follow(&started.replicas, &started.hosts)?;
         let rest = Change {
             inventory: &inventory,
             ..*self
@@ -364,11 +366,13 @@ async fn clean_up(
         );
         return Ok(());
     }
-    let path = folder.install(executable).await?;
-    let until = Instant::now() + END_MAX;
-    for replica in gone {
-        while replica.state(&path).await?.pid.is_some() && Instant::now() < until {
-            tokio::time::sleep(POLL).await;
+    // A full disk may not take this build. The removal of the folder then ends the replicas.
+    if let Ok(path) = folder.install(executable).await {
+        let until = Instant::now() + END_MAX;
+        for replica in gone {
+            while replica.state(&path).await?.pid.is_some() && Instant::now() < until {
+                tokio::time::sleep(POLL).await;
+            }
         }
     }
     // Once it has left the inventory, nothing else would end a partition there.

@@ -4,7 +4,7 @@
 //! NAME.state/  owner  state.json  client.toml  certificates/
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -50,9 +50,9 @@ pub struct Started {
     /// The `data` directory that each replica was started in. Earlier builds did not write it.
     #[serde(default)]
     pub data: BTreeMap<String, PathBuf>,
-    /// The replica that was started by `add`, until it has its vote.
+    /// The replicas that `add` has started, until they have their votes.
     #[serde(default)]
-    pub joining: Option<u8>,
+    pub joining: BTreeSet<u8>,
     /// The first builds did not write it.
     #[serde(default)]
     beginning: Option<Beginning>,
@@ -78,7 +78,7 @@ impl Started {
         self.replicas.remove(&id.to_string());
         self.hosts.remove(&id.to_string());
         self.data.remove(&id.to_string());
-        self.joining.take_if(|joining| *joining == id);
+        self.joining.remove(&id);
     }
 
     pub fn beginning(&self) -> anyhow::Result<&Beginning> {
@@ -199,7 +199,7 @@ impl State {
             replicas: replica_table(inventory),
             hosts: hosts().map(|(id, host)| (id, host.name.clone())).collect(),
             data: hosts().map(|(id, host)| (id, host.data.clone())).collect(),
-            joining: None,
+            joining: BTreeSet::new(),
             beginning: Some(Beginning {
                 founders,
                 options: options.clone(),
