@@ -1,5 +1,6 @@
 //! Which conditions were the same for a system as for the baseline, and which were not. Readers judge whom that favours.
 
+use synod_node::choices::Acknowledgement;
 use synod_node::metrics::SNAPSHOTS_TAKEN;
 use synod_records::comparison::Equality;
 use synod_records::run_result::RunResult;
@@ -10,7 +11,7 @@ pub fn equality(baseline: &RunResult, run: &RunResult) -> Vec<Equality> {
     let mut rows = match run.equality.is_empty() {
         true => shared(baseline, run),
         // A foreign server brings its own list of conditions.
-        false => run.equality.clone(),
+        false => foreign(baseline, run),
     };
     let is_external = !run.equality.is_empty();
     rows.extend(machine(baseline, run));
@@ -19,6 +20,7 @@ pub fn equality(baseline: &RunResult, run: &RunResult) -> Vec<Equality> {
     rows.extend(requests(run, is_external));
     rows.extend(connections(baseline, run));
     rows.extend(snapshots(baseline, run, is_external));
+    rows.extend(faults(baseline, run));
     rows.extend(detection(baseline, run));
     rows.extend(emulated_links(run));
     rows
@@ -39,10 +41,42 @@ fn shared(baseline: &RunResult, run: &RunResult) -> Vec<Equality> {
         row("batching and settings", |run| run.settings.clone()),
         row("state machine", |run| run.state_machine.clone()),
         row("log", |run| run.log_method()),
-        row("measured", |run| {
-            format!("{} s after {} s", run.seconds, run.warmup_s)
-        }),
+        row("measured", window),
     ]
+}
+
+/// The list of a foreign server assumes that Synod ran as usual.
+fn foreign(baseline: &RunResult, run: &RunResult) -> Vec<Equality> {
+    let mut rows = run.equality.clone();
+    let is_volatile = baseline
+        .durability
+        .known()
+        .is_some_and(|known| known != Acknowledgement::Sync);
+    for row in rows
+        .iter_mut()
+        .filter(|row| is_volatile && row.what == "durability")
+    {
+        row.value += &format!("; with {}, {}", baseline.system, baseline.durability);
+        row.equal = false;
+    }
+    rows.extend(contrast("measured", window, baseline, run));
+    rows
+}
+
+fn window(run: &RunResult) -> String {
+    format!("{} s after {} s", run.seconds, run.warmup_s)
+}
+
+/// A row with both values, if they differ.
+fn contrast(
+    what: &str,
+    of: fn(&RunResult) -> String,
+    baseline: &RunResult,
+    run: &RunResult,
+) -> Option<Equality> {
+    let (ours, theirs) = (of(run), of(baseline));
+    let value = format!("{ours}; with {}, {theirs}", baseline.system);
+    differs(what, &value).filter(|_| ours != theirs)
 }
 
 fn differs(what: &str, value: &str) -> Option<Equality> {
@@ -55,9 +89,12 @@ fn differs(what: &str, value: &str) -> Option<Equality> {
 
 /// A folder of runs may have been filled on several machines, or with several disks.
 fn machine(baseline: &RunResult, run: &RunResult) -> Option<Equality> {
-    let (ours, theirs) = (run.machine.conditions(), baseline.machine.conditions());
-    let value = format!("{ours}; with {}, {theirs}", baseline.system);
-    differs("machine", &value).filter(|_| ours != theirs)
+    contrast("machine", |run| run.machine.conditions(), baseline, run)
+}
+
+/// Runs with faults of one kind are compared even if their times differ.
+fn faults(baseline: &RunResult, run: &RunResult) -> Option<Equality> {
+    contrast("faults", |run| run.fault_labels().join(", "), baseline, run)
 }
 
 /// Who sends and receives datagrams. Before Synod did it itself, it was the same for all.
@@ -105,12 +142,7 @@ fn requests(run: &RunResult, is_external: bool) -> Option<Equality> {
 
 /// A service may share connections between its users with one system and not with another.
 fn connections(baseline: &RunResult, run: &RunResult) -> Option<Equality> {
-    let (ours, theirs) = (run.load.clients_label(), baseline.load.clients_label());
-    (ours != theirs).then(|| Equality {
-        what: "connections".into(),
-        value: format!("{ours}; with {}, {theirs}", baseline.system),
-        equal: false,
-    })
+    contrast("connections", |run| run.load.clients_label(), baseline, run)
 }
 
 /// Synod takes snapshots while it is measured; the libraries that it is compared with do not.
@@ -179,6 +211,28 @@ mod tests {
             faults: vec![serde_json::from_value(fault).unwrap()],
             ..RunResult::default()
         }
+    }
+
+    #[test]
+    fn the_list_of_a_foreign_server_does_not_hide_how_synod_ran() {
+        let mut etcd = run("etcd", None, "stop-leader");
+        etcd.equality.push(Equality {
+            what: "durability".into(),
+            value: "a quorum has synced".into(),
+            equal: true,
+        });
+        let unequal = |baseline: &RunResult| {
+            let rows = equality(baseline, &etcd);
+            ["durability", "measured", "faults"]
+                .map(|what| rows.iter().any(|row| row.what == what && !row.equal))
+        };
+        assert_eq!(unequal(&run("synod", None, "stop-leader")), [false; 3]);
+        let unusual = RunResult {
+            durability: "replicated".into(),
+            seconds: 60,
+            ..run("synod", None, "kill-leader")
+        };
+        assert_eq!(unequal(&unusual), [true; 3]);
     }
 
     /// What an objection to a figure would be stands beside it.
