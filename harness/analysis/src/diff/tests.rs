@@ -9,6 +9,8 @@ use synod_statistics::Spread;
 
 use super::*;
 use crate::collection::Source;
+use crate::report::dimension::Dimension;
+use crate::report::plots::growth;
 use crate::report::summary::differences;
 use crate::report::view::View;
 
@@ -323,6 +325,25 @@ fn a_system_is_compared_with_the_runs_of_synod_that_are_most_like_its_own() {
     let to_etcd = serde_json::to_value(collection.cells[3].cell.ratio).unwrap();
     let ratio = to_etcd["throughput"]["ratio"].as_f64().map(f64::round);
     assert_eq!(ratio, Some(2.0));
+}
+
+#[test]
+fn no_curve_over_round_trips_joins_reads_with_writes() {
+    let reads = json!({"reads": 0.9, "consistency": "lease", "keys": "uniform"});
+    let counts = [json!(null), reads].map(|mix| {
+        let far = json!({"network": "far", "round_trip_ms": 80, "mix": mix});
+        let collection = collection_of(&[
+            (2.0, json!({"network": "near", "round_trip_ms": 2})),
+            (1.0, far),
+        ]);
+        growth::plots(
+            &View::new(&collection),
+            Dimension::RoundTrip,
+            &[Figure::Throughput],
+        )
+        .len()
+    });
+    assert_eq!(counts, [1, 0]);
 }
 
 #[test]

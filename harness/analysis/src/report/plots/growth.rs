@@ -74,7 +74,11 @@ fn rest(entry: &Entry<'_>, dimension: Dimension) -> [String; 6] {
         _ => load_label(&cell.load),
     };
     let surroundings = match (dimension, entry.loaded.runs.first()) {
-        (Dimension::RoundTrip, Some(run)) => run.result.disturbances().join(", "),
+        (Dimension::RoundTrip, Some(run)) => {
+            let mut words = run.result.disturbances();
+            words.extend(run.result.mix.map(|mix| mix.to_string()));
+            words.join(", ")
+        }
         _ => entry.conditions.faults.clone(),
     };
     let length = match dimension {

@@ -88,7 +88,7 @@ fn plot(title: String, figure: Figure, entries: &[&Entry<'_>]) -> Plot {
     };
     Plot {
         name: stem(&title),
-        caption: format!("Points from left to right: {}.", loads(entries)),
+        caption: format!("Points along each curve: {}.", loads(entries)),
         drawing: Drawing::Curves(Picture {
             title: title.clone(),
             panels: vec![panel],
