@@ -326,6 +326,9 @@ fn a_failed_run_is_a_regression_and_a_copy_is_no_repeat() {
     let crowd = whole.replace("\"clients\": 4", "\"clients\": 64");
     std::fs::write(&path, crowd).expect("written");
     refused(&gate(), &["has 5 and 4"]);
+    let (from, to) = (text(&after), text(&before));
+    let gate_back = run(&["diff", from, to, "--fail-on-regression", "--min-runs", "4"]);
+    refused(&gate_back, &["which B lacks"]);
     std::fs::write(&path, whole).expect("written");
 
     // Such as one whose replicas never settled.

@@ -189,6 +189,11 @@ impl Diff {
                 cell.cell, cell.runs_before, cell.runs_after
             )));
         }
+        if let Some(cell) = self.only_before.first() {
+            return Err(usage(format!(
+                "--fail-on-regression can't judge {cell}, which B lacks: repeat those runs, or leave them out of A"
+            )));
+        }
         let regressions: Vec<String> = self.regressions().collect();
         anyhow::ensure!(
             regressions.is_empty(),
