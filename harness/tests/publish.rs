@@ -267,6 +267,7 @@ fn the_site_needs_nothing_outside_its_folder() {
         front.contains(&format!("Each of the {runs} runs")),
         "{runs}"
     );
+    assert!(front.contains("a snapshot vouched for"));
     let questions = [
         "throughput",
         "latency",

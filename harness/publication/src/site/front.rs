@@ -101,7 +101,9 @@ fn how_sure(site: &Site<'_>, calibration: &Calibration, headline: &Collection) -
     let edition = listed.filter(|(listed, _)| listed.kept_from.is_none());
     let runs: Vec<_> = edition.flat_map(|(_, result)| result.runs()).collect();
     let results = || runs.iter().map(|run| &run.result);
-    let commands: u64 = results().map(|run| run.acknowledged_total).sum();
+    let checks = || results().filter_map(|run| run.verification.as_ref());
+    let replayed: u64 = checks().map(|check| check.commands_executed).sum();
+    let vouched: u64 = checks().map(|check| check.commands_vouched).sum();
     let wrong: u64 = results()
         .map(|run| run.lost + run.duplicated + run.disordered)
         .sum();
@@ -111,9 +113,11 @@ fn how_sure(site: &Site<'_>, calibration: &Calibration, headline: &Collection) -
         .map(|answer| answer.error().abs());
     let mut sentences = vec![
         format!(
-            "Each of the {} runs was checked afterwards: of {} acknowledged commands, {wrong} were lost, repeated or reordered.",
+            "Each of the {} runs was checked afterwards: {} commands were replayed or read back, and a snapshot vouched for {} more. \
+             The checks found {wrong} that were lost, repeated or reordered; servers of other projects are only checked for losses.",
             runs.len(),
-            format::count(commands as f64)
+            format::count(replayed as f64),
+            format::count(vouched as f64)
         ),
         format!(
             "Against servers whose behaviour is known, the load found {} figures to within {:.1} %.",
