@@ -12,12 +12,18 @@ use synod_process::progress::Progress;
 use synod_records::trend::Commit;
 
 /// What a replica is made of, from the top of the repository.
-const PRODUCT: [&str; 8] = [
+const PRODUCT: [&str; 14] = [
     ":/engine/src",
     ":/storage/src",
     ":/transport/src",
     ":/harness/node/src",
+    ":/harness/process/src/memory_settings.rs",
+    ":/harness/process/src/resident_program.rs",
     ":/harness/src/main.rs",
+    ":/harness/src/replica.rs",
+    ":/engine/Cargo.toml",
+    ":/storage/Cargo.toml",
+    ":/transport/Cargo.toml",
     ":/.cargo",
     ":/Cargo.toml",
     ":/Cargo.lock",
