@@ -11,8 +11,6 @@ use rustix::io::{IoSlice, ReadWriteFlags, pwritev2};
 use synod_storage::buffer::{AlignedBuffer, HUGE_PAGE_BYTES, PAGE_BYTES};
 use synod_storage::checksum::crc32c;
 
-const FILE_BYTES_MIN: usize = 8 << 20;
-
 pub struct Log {
     pub file: File,
     file_bytes: usize,
@@ -24,10 +22,10 @@ pub struct Log {
 }
 
 impl Log {
-    /// A file without a name in `folder`, for writes of `bytes` each.
-    pub fn create(folder: &Path, bytes: usize) -> anyhow::Result<Log> {
+    /// A file without a name in `folder`, of at least `file_bytes`, for writes of `bytes` each.
+    pub fn create(folder: &Path, file_bytes: usize, bytes: usize) -> anyhow::Result<Log> {
         let write_bytes = bytes.next_multiple_of(PAGE_BYTES);
-        let file_bytes = FILE_BYTES_MIN.next_multiple_of(write_bytes);
+        let file_bytes = file_bytes.next_multiple_of(write_bytes);
         let memory_bytes = (write_bytes + PAGE_BYTES).next_multiple_of(HUGE_PAGE_BYTES);
         let memory = AlignedBuffer::in_huge_pages(memory_bytes)?;
         let prepare = || {

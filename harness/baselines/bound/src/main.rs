@@ -38,6 +38,9 @@ struct Arguments {
     /// Slots in flight, each with an equal part of the commands
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=16))]
     slots: u32,
+    /// MiB that each replica writes before it uses a block again. A host may be faster for a few than for those of a real log
+    #[arg(long, default_value_t = 8, value_parser = value_parser!(u32).range(1..=4096))]
+    log_mib: u32,
     /// Poll for datagrams instead of sleeping, which trades CPU time for latency
     #[arg(long)]
     spin: bool,
@@ -59,7 +62,16 @@ fn main() -> anyhow::Result<()> {
     let commands = arguments.outstanding / arguments.slots;
     let value_bytes = (commands * arguments.payload) as usize;
     let machine = Machine::new(arguments.payload as usize);
-    let open = |_| Pipeline::open(&arguments.data, value_bytes, machine, arguments.spin);
+    let file_bytes = (arguments.log_mib.div_ceil(arguments.slots) as usize) << 20;
+    let open = |_| {
+        Pipeline::open(
+            &arguments.data,
+            file_bytes,
+            value_bytes,
+            machine,
+            arguments.spin,
+        )
+    };
     let pipelines: Vec<Pipeline> = (0..arguments.slots).map(open).collect::<Result<_, _>>()?;
     // A virtual disk may still be busy with the new files.
     std::thread::sleep(Duration::from_millis(500));

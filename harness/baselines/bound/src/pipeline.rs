@@ -45,13 +45,14 @@ struct Follower {
 impl Pipeline {
     pub fn open(
         folder: &Path,
+        file_bytes: usize,
         value_bytes: usize,
         machine: Machine,
         spins: bool,
     ) -> anyhow::Result<Pipeline> {
         let follower = |message_bytes, spins| {
             let (link, leader) = Link::pair(spins)?;
-            let log = Log::create(folder, message_bytes)?;
+            let log = Log::create(folder, file_bytes, message_bytes)?;
             anyhow::Ok((
                 link,
                 Follower {
@@ -69,7 +70,7 @@ impl Pipeline {
             client: from_client,
             prompt,
             late,
-            log: Log::create(folder, value_bytes)?,
+            log: Log::create(folder, file_bytes, value_bytes)?,
             machine,
             value_bytes,
         };
@@ -173,7 +174,7 @@ mod tests {
     fn a_value_of_several_datagrams_reaches_all_three_disks_and_machines() {
         let (folder, bytes) = (Path::new(env!("CARGO_MANIFEST_DIR")), BACKLOG_BYTES_MIN);
         let mut machine = Machine::new(128);
-        let mut pipeline = Pipeline::open(folder, bytes, machine, false).unwrap();
+        let mut pipeline = Pipeline::open(folder, 8 << 20, bytes, machine, false).unwrap();
         assert_eq!(pipeline.run(Instant::now()).unwrap().latencies.len(), 1);
         let [first, second] = pipeline.followers;
         machine.apply(&vec![b'v'; bytes]);
