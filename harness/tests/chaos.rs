@@ -143,6 +143,20 @@ fn who_stays_away_beyond_the_trim_floor_comes_back_by_a_snapshot() {
     }
 }
 
+#[test]
+fn a_corrupted_record_is_one_that_has_to_be_repaired() {
+    let out = directory();
+    let faults = ["--faults", "corrupt", "--seconds", "20", "--seed", "1"];
+    let finished = chaos(out.path(), &faults);
+    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    let tells_of_it = |id| {
+        let log = std::fs::read_to_string(out.path().join(format!("test/replica-{id}.log")));
+        log.expect("written")
+            .contains("they are fetched from the peers")
+    };
+    assert!((1..=3).any(tells_of_it), "{}", finished.stderr);
+}
+
 /// This seed cuts the leader off a moment before it is told to hand over.
 #[test]
 fn a_transfer_that_meets_a_fault_of_the_network_takes_effect_all_the_same() {

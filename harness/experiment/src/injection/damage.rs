@@ -6,36 +6,53 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use synod_engine::ids::Slot;
+use synod_engine::message::{Accept, Record};
 use synod_process::random::Random;
 use synod_storage::Replayed;
 
 /// Flipped in a row; less than a sector.
 const BYTES: usize = 16;
 /// Records at the end of the WAL that are left alone: a damaged tail cannot be told from a torn one.
-const TAIL_RECORDS: usize = 64;
+pub const TAIL_RECORDS: usize = 64;
 /// A record's own header is longer than this, so that the flipped bytes are inside the record.
 const INTO_RECORD: u64 = 24;
 
-/// Flips bytes of one record in the middle half of a stopped replica's WAL. Says where, or `None` if the WAL is too
-/// short to have a middle.
+/// Flips bytes of one record in a stopped replica's WAL. If possible, that is a value which no snapshot has, since others need no repair.
+/// Says where, or `None` if the WAL is too short.
 pub fn flip(directory: &Path, draw: u64) -> anyhow::Result<Option<String>> {
-    let mut records: Vec<(PathBuf, u64)> = Vec::new();
+    let mut records: Vec<(PathBuf, u64, Slot)> = Vec::new();
     let mut note = |replayed| {
-        if let Replayed::Record(at, _) = replayed {
-            records.push((at.file, at.offset));
+        if let Replayed::Record(at, record) = replayed {
+            let slot = match record {
+                Record::Accepted(Accept { slot, .. }) | Record::Chosen { slot, .. } => slot,
+                _ => Slot::ZERO,
+            };
+            records.push((at.file, at.offset, slot));
         }
     };
-    synod_storage::scan(directory, &mut note)
+    let report = synod_storage::scan(directory, &mut note)
         .with_context(|| format!("{} cannot be read", directory.display()))?;
-    let whole = records.len().saturating_sub(TAIL_RECORDS) as u64;
+    let whole = records.len().saturating_sub(TAIL_RECORDS);
     if whole < 4 {
         return Ok(None);
     }
-    let at = Random::new(draw, 4).within(whole / 4..3 * whole / 4);
-    let (file, offset) = &records[at as usize];
+    let covered = report.snapshots.last().map_or(Slot::ZERO, |last| last.slot);
+    let needed: Vec<usize> = (whole / 4..whole)
+        .filter(|at| records[*at].2 > covered)
+        .collect();
+    let (places, remark) = match needed.is_empty() {
+        true => (
+            Vec::from_iter(whole / 4..whole),
+            ", which a snapshot covers",
+        ),
+        false => (needed, ""),
+    };
+    let at = places[Random::new(draw, 4).within(0..places.len() as u64) as usize];
+    let (file, offset, _) = &records[at];
     flip_at(file, offset + INTO_RECORD)?;
     Ok(Some(format!(
-        "{BYTES} bytes flipped in record {} of {}, {} at offset {}",
+        "{BYTES} bytes flipped in record {} of {}{remark}, {} at offset {}",
         at + 1,
         records.len(),
         file.display(),

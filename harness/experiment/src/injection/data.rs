@@ -11,7 +11,7 @@ use synod_process::failure::{EXIT_USAGE, EXIT_WAL_FAILED};
 use synod_process::random::Random;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Effect, WATCH, damage};
+use super::{Effect, POLL, WATCH, damage};
 use crate::cluster::Cluster;
 use crate::cluster::counters::Status;
 use crate::fault::Verb;
@@ -25,6 +25,8 @@ const FULL_BYTES: u64 = 512 * 1_024;
 const AWAY_MAX: Duration = Duration::from_secs(15);
 /// What one replica lost is there again within this time, unless the network is in the way.
 const CONVERGE_MAX: Duration = Duration::from_secs(20);
+/// A corruption waits this long for records that are needed.
+const OUTRUN_MAX: Duration = Duration::from_secs(1);
 /// Peers that can be reached know within this time that a replica is not new.
 const REFUSED_MAX: Duration = Duration::from_secs(20);
 
@@ -56,6 +58,9 @@ pub async fn begin(
         return Ok((at, fill_disk(cluster, id).await?));
     }
     let complete = converged(cluster).await?;
+    if complete && verb == Verb::Corrupt {
+        outrun_snapshot(cluster, id).await;
+    }
     let at = Instant::now();
     if !complete {
         let why = "the replicas never held the same state, each with its vote";
@@ -131,6 +136,19 @@ pub async fn end(
             let refused = format!("refused with exit code {EXIT_USAGE}, then readmitted");
             Ok(Effect::new(back, format!("{refused}; {}", caught_up(back))))
         }
+    }
+}
+
+/// Waits a little until the replica's log has more than its tail beyond its last snapshot.
+async fn outrun_snapshot(cluster: &Cluster<'_>, id: ReplicaId) {
+    let since = Instant::now();
+    while since.elapsed() < OUTRUN_MAX {
+        let chosen = counter_of(cluster, id, metrics::COMMIT_INDEX).await;
+        let covered = counter_of(cluster, id, metrics::SNAPSHOT_SLOT).await;
+        if chosen > covered + damage::TAIL_RECORDS as u64 {
+            return;
+        }
+        sleep(POLL).await;
     }
 }
 
