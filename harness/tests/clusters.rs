@@ -259,6 +259,22 @@ fn several_faults_are_done_in_order_and_each_is_told() {
 }
 
 #[test]
+fn two_faults_in_the_same_words_have_a_report_each() {
+    let fault = "--fault=kill follower at 500ms for 300ms";
+    let result = clean(&[
+        "--replicas=5",
+        "--seconds=2",
+        "--warmup=0",
+        "--outstanding=8",
+        fault,
+        fault,
+    ]);
+    for at in 0..2 {
+        assert_eq!(result["faults"][at]["took_effect"], true, "{result}");
+    }
+}
+
+#[test]
 fn every_replica_is_restarted_in_turn_under_load() {
     let result = clean(&[
         "--seconds",

@@ -163,7 +163,7 @@ impl Scene<'_> {
                     let (report, began) = begun.remove(&index).context("it began")?;
                     let effect = lane.end(fault, began).await;
                     let effect = effect.with_context(|| format!("the end of '{fault}'"))?;
-                    self.report_end(&report, effect);
+                    self.report_end(report, effect);
                 }
             }
         }
@@ -185,16 +185,20 @@ impl Scene<'_> {
 
     async fn wait_until(&self, at_ms: u64, lane: &mut impl FaultLane) -> anyhow::Result<()> {
         let until = self.injector.start + Duration::from_millis(at_ms);
-        while self.injector.chaos.is_some() && Instant::now() < until {
+        while self.injector.chaos.is_some() {
+            // Also at the last moment, or a replica that has just crashed would pass for killed.
             lane.watch().await?;
+            if Instant::now() >= until {
+                break;
+            }
             sleep_until((Instant::now() + WATCH).min(until)).await;
         }
         sleep_until(until).await;
         Ok(())
     }
 
-    /// Returns when it began, and what the report is found by.
-    fn report_begin<T>(&self, fault: &Fault, begun: &Begun<T>) -> (u64, String) {
+    /// Returns when it began, and the place of its report.
+    fn report_begin<T>(&self, fault: &Fault, begun: &Begun<T>) -> (u64, usize) {
         let began_at_ms = (begun.at - self.injector.start).as_millis() as u64;
         let report = FaultReport {
             kind: fault.kind(),
@@ -209,24 +213,20 @@ impl Scene<'_> {
             recovered_after_ms: None,
             full_after_ms: None,
         };
-        let text = report.fault.clone();
         let progress = self.injector.progress;
-        progress.step(&format!("{text}: {}", report.who()));
-        self.injector.reports.borrow_mut().push(report);
-        (began_at_ms, text)
+        progress.step(&format!("{fault}: {}", report.who()));
+        let mut reports = self.injector.reports.borrow_mut();
+        reports.push(report);
+        (began_at_ms, reports.len() - 1)
     }
 
-    fn report_end(&self, text: &str, effect: Effect) {
-        let evidence = &effect.evidence;
+    fn report_end(&self, place: usize, effect: Effect) {
+        let report = &mut self.injector.reports.borrow_mut()[place];
         let progress = self.injector.progress;
-        progress.step(&format!("{text}: over; {evidence}"));
-        let mut reports = self.injector.reports.borrow_mut();
-        let report = reports.iter_mut().rev().find(|report| report.fault == text);
-        if let Some(report) = report {
-            report.ended_at_ms = self.injector.now_ms();
-            report.took_effect = Some(effect.took_effect);
-            report.evidence = effect.evidence;
-        }
+        progress.step(&format!("{}: over; {}", report.fault, effect.evidence));
+        report.ended_at_ms = self.injector.now_ms();
+        report.took_effect = Some(effect.took_effect);
+        report.evidence = effect.evidence;
     }
 
     /// Those of the replicas that run, in order.
