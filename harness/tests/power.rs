@@ -253,19 +253,25 @@ fn a_run_that_ends_early_leaves_the_files_of_its_disks() {
 #[ignore = "needs root, loop devices and FUSE; see CONTRIBUTING.md"]
 fn a_run_that_would_end_a_replica_on_a_frozen_disk_ends_itself() {
     let _turn = one_at_a_time();
-    let out = directory();
-    let faults = [
-        "--fault",
-        "freeze 1 at 1s for 15s",
-        "--fault",
-        "kill 1 at 2s",
-    ];
-    let mut child = long_run(out.path(), &faults);
-    wait_until("the run ends", || {
-        child.try_wait().expect("our child").is_some()
-    });
-    let stderr = child.wait_with_output().expect("our child").stderr;
-    let stderr = String::from_utf8_lossy(&stderr);
-    assert!(stderr.contains("while its disk is frozen"), "{stderr}");
-    assert!(!is_mounted(out.path()), "{stderr}");
+    for (first, second, why) in [
+        ("freeze 1 at 1s for 15s", "kill 1 at 2s", "is frozen"),
+        (
+            "slow-disk 1 at 1s for 15s",
+            "wipe 1 at 2s",
+            "is slowed down",
+        ),
+    ] {
+        let out = directory();
+        let mut child = long_run(out.path(), &["--fault", first, "--fault", second]);
+        wait_until("the run ends", || {
+            child.try_wait().expect("our child").is_some()
+        });
+        let stderr = child.wait_with_output().expect("our child").stderr;
+        let stderr = String::from_utf8_lossy(&stderr);
+        assert!(
+            stderr.contains(&format!("while its disk {why}")),
+            "{stderr}"
+        );
+        assert!(!is_mounted(out.path()), "{stderr}");
+    }
 }

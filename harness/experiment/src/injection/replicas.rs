@@ -22,6 +22,8 @@ pub struct ReplicaLane<'a, 'c> {
     scene: &'a Scene<'a>,
     cluster: &'a mut Cluster<'c>,
     counters: Option<&'a mut WindowCounters>,
+    /// Whose disks are being slowed down.
+    slowed: Vec<ReplicaId>,
 }
 
 /// Kept from the beginning of a fault to its end.
@@ -67,6 +69,7 @@ impl<'a, 'c> ReplicaLane<'a, 'c> {
             scene,
             cluster,
             counters,
+            slowed: Vec::new(),
         }
     }
 
@@ -97,6 +100,12 @@ impl<'a, 'c> ReplicaLane<'a, 'c> {
         verb: Verb,
         id: ReplicaId,
     ) -> anyhow::Result<(Instant, DataFault)> {
+        // This thread would wait for the disk, which only it can thaw.
+        anyhow::ensure!(
+            !self.slowed.contains(&id),
+            "the data of replica {} can't be touched while its disk is slowed down: let the `slow-disk` end before this fault begins",
+            id.0
+        );
         let begun = data::begin(self.cluster, verb, id, self.scene.random(fault)).await?;
         if let (DataFault::None(_), Some(counters)) = (&begun.1, &mut self.counters) {
             counters.survived(id);
@@ -173,6 +182,8 @@ impl FaultLane for ReplicaLane<'_, '_> {
                 }
             }
             Verb::Freeze | Verb::SlowDisk | Verb::BlockLog => {
+                self.slowed
+                    .extend(replicas.iter().filter(|_| *verb == Verb::SlowDisk));
                 State::Stall(stalls::begin(cluster, *verb, &replicas).await?)
             }
             _ => {
@@ -189,9 +200,12 @@ impl FaultLane for ReplicaLane<'_, '_> {
         })
     }
 
-    async fn end(&mut self, _: &Fault, begun: Begun<State>) -> anyhow::Result<Effect> {
+    async fn end(&mut self, fault: &Fault, begun: Begun<State>) -> anyhow::Result<Effect> {
         let (cluster, replicas) = (&mut *self.cluster, &begun.replicas);
         let first = *replicas.first().context("there is a replica")?;
+        if fault.verb() == Some(Verb::SlowDisk) {
+            self.slowed.retain(|id| !replicas.contains(id));
+        }
         let catches_up = self.scene.injector.chaos.is_some();
         match begun.state {
             State::Killed { by_signal, how } => {
