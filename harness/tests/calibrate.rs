@@ -67,8 +67,10 @@ fn the_machine_is_looked_at_and_no_file_stays_on_its_disk() {
     }
     assert!(out.path().join("it/calibration.json").is_file());
     assert_eq!(std::fs::read_dir(data.path()).expect("there").count(), 0);
-    let refused = calibrate(out.path(), &["--only", "disk", "--plant", "stall"]);
-    assert!(refused.complaint().contains("add it to --only"));
+    for flag in ["--plant=stall", "--peer=127.0.0.1:1"] {
+        let refused = calibrate(out.path(), &["--only", "disk", flag]);
+        assert!(refused.complaint().contains("to --only"), "{flag}");
+    }
 }
 
 #[test]

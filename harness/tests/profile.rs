@@ -117,7 +117,8 @@ fn a_profile_of_reads_leaves_out_the_writing_of_their_keys() {
 fn what_cannot_be_profiled_is_said_in_one_line() {
     let folder = directory();
     let out = folder.path().to_str().expect("UTF-8");
-    let cases: [(&[&str], &str); 4] = [
+    let cases: [(&[&str], &str); 5] = [
+        (&["--instructions", "--payload", "1024"], "--payload"),
         (&["--kill-leader-after", "1"], "steady run"),
         (
             &["--record-seconds", "10", "--seconds", "10"],

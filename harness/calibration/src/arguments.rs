@@ -71,6 +71,11 @@ impl CalibrateArguments {
     /// Fails now rather than after a minute.
     pub fn check(&self) -> anyhow::Result<()> {
         Network::find(&self.network)?;
+        if self.peer.is_some() && !self.parts().contains(&Part::RoundTrips) {
+            return Err(usage(
+                "--peer: it is called in the part `round-trips`: add that to --only",
+            ));
+        }
         match self.plant.is_some() && !self.parts().contains(&Part::Answers) {
             true => Err(usage(
                 "--plant: faults are planted in the part `answers`: add it to --only",

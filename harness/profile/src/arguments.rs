@@ -6,6 +6,24 @@ use clap::Args;
 use synod_experiment::run::arguments::RunArguments;
 use synod_process::numbers::{count, seconds};
 
+/// What somebody could expect the loop of `--instructions` to follow. It is always the same.
+const OF_A_RUN: [&str; 14] = [
+    "record_seconds",
+    "keep_perf",
+    "inventory",
+    "replicas",
+    "outstanding",
+    "rate",
+    "clients",
+    "payload",
+    "seconds",
+    "state_machine",
+    "fault",
+    "network",
+    "system",
+    "transport",
+];
+
 #[derive(Args)]
 #[command(after_help = PROFILE_EXAMPLES)]
 pub struct ProfileArguments {
@@ -16,7 +34,7 @@ pub struct ProfileArguments {
     #[arg(long)]
     pub keep_perf: bool,
     /// Instead, count instructions per command with callgrind on a deterministic loop, and compare them with the baseline
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = OF_A_RUN)]
     pub instructions: bool,
     /// The baseline that --instructions compares with
     #[arg(
