@@ -76,6 +76,8 @@ pub struct RecordAt {
     pub lsn: Lsn,
     /// The file of its segment.
     pub file: PathBuf,
+    /// The offset of its group, which is what one write holds.
+    pub group_offset: u64,
     /// The offset of the record in the file. Parts of it may be stored elsewhere in its group, because every sector
     /// starts with a stamp.
     pub offset: u64,
@@ -373,6 +375,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             let at = RecordAt {
                 lsn: raw.lsn,
                 file: path.clone(),
+                group_offset: offset,
                 offset: offset + place.at as u64,
             };
             (self.visit)(Replayed::Record(at, record));

@@ -18,7 +18,7 @@ use crate::layout::free_name;
 
 /// Small, so that a run goes through many segments and recycles none of the effort.
 const SEGMENT_BYTES: u64 = 4 << 20;
-/// 256 syncs of one block each: a replica that is away for a second is beyond the trim floor, and for some seconds on a
+/// 64 syncs of one block each while the state is small: a replica that is away for a second is beyond the trim floor, and for some seconds on a
 /// machine that does little else.
 const SNAPSHOT_DISTANCE_BYTES: u64 = 1 << 20;
 /// Less than the commands of that distance: what it lacks is no longer in memory either.

@@ -3,43 +3,44 @@
 use std::fs::DirEntry;
 use std::io::{ErrorKind, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Context;
 use synod_engine::ids::Slot;
 use synod_engine::message::{Accept, Record};
 use synod_process::random::Random;
-use synod_storage::Replayed;
+use synod_storage::{RecordAt, Replayed};
 
 /// Flipped in a row; less than a sector.
 const BYTES: usize = 16;
-/// Records at the end of the WAL that are left alone: a damaged tail cannot be told from a torn one.
-pub const TAIL_RECORDS: usize = 64;
+/// Groups at the end of the WAL that are left alone: a damaged tail cannot be told from a torn one. Four may be written at once.
+pub const TAIL_GROUPS: usize = 12;
 /// A record's own header is longer than this, so that the flipped bytes are inside the record.
 const INTO_RECORD: u64 = 24;
 
 /// Flips bytes of one record in a stopped replica's WAL. If possible, that is a value which no snapshot has, since others need no repair.
 /// Says where, or `None` if the WAL is too short.
 pub fn flip(directory: &Path, draw: u64) -> anyhow::Result<Option<String>> {
-    let mut records: Vec<(PathBuf, u64, Slot)> = Vec::new();
+    let mut records: Vec<(RecordAt, Slot)> = Vec::new();
     let mut note = |replayed| {
         if let Replayed::Record(at, record) = replayed {
             let slot = match record {
                 Record::Accepted(Accept { slot, .. }) | Record::Chosen { slot, .. } => slot,
                 _ => Slot::ZERO,
             };
-            records.push((at.file, at.offset, slot));
+            records.push((at, slot));
         }
     };
     let report = synod_storage::scan(directory, &mut note)
         .with_context(|| format!("{} cannot be read", directory.display()))?;
-    let whole = records.len().saturating_sub(TAIL_RECORDS);
+    let groups = records.chunk_by(|(one, _), (next, _)| one.group_offset == next.group_offset);
+    let whole: usize = groups.rev().skip(TAIL_GROUPS).map(<[_]>::len).sum();
     if whole < 4 {
         return Ok(None);
     }
     let covered = report.snapshots.last().map_or(Slot::ZERO, |last| last.slot);
     let needed: Vec<usize> = (whole / 4..whole)
-        .filter(|at| records[*at].2 > covered)
+        .filter(|at| records[*at].1 > covered)
         .collect();
     let (places, remark) = match needed.is_empty() {
         true => (
@@ -49,7 +50,7 @@ pub fn flip(directory: &Path, draw: u64) -> anyhow::Result<Option<String>> {
         false => (needed, ""),
     };
     let at = places[Random::new(draw, 4).within(0..places.len() as u64) as usize];
-    let (file, offset, _) = &records[at];
+    let RecordAt { file, offset, .. } = &records[at].0;
     flip_at(file, offset + INTO_RECORD)?;
     Ok(Some(format!(
         "{BYTES} bytes flipped in record {} of {}{remark}, {} at offset {}",

@@ -145,7 +145,7 @@ async fn outrun_snapshot(cluster: &Cluster<'_>, id: ReplicaId) {
     while since.elapsed() < OUTRUN_MAX {
         let chosen = counter_of(cluster, id, metrics::COMMIT_INDEX).await;
         let covered = counter_of(cluster, id, metrics::SNAPSHOT_SLOT).await;
-        if chosen > covered + damage::TAIL_RECORDS as u64 {
+        if chosen > covered + damage::TAIL_GROUPS as u64 {
             return;
         }
         sleep(POLL).await;
