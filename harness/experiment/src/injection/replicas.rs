@@ -138,18 +138,13 @@ impl FaultLane for ReplicaLane<'_, '_> {
             self.cluster.expect_thawed(&replicas)?;
             self.carry_counters(&replicas).await?;
         }
+        if *verb == Verb::SlowDisk {
+            self.slowed.extend(&replicas);
+        }
         let cluster = &mut *self.cluster;
-        let mut at = Instant::now();
-        let mut disks = Vec::new();
+        let (mut at, mut disks) = (Instant::now(), Vec::new());
         let state = match verb {
-            Verb::Kill => {
-                let killed = cluster.kill(&replicas).await?;
-                let how: Vec<&str> = killed.iter().map(|one| one.how.as_str()).collect();
-                State::Killed {
-                    by_signal: killed.iter().all(|one| one.by_signal),
-                    how: format!("ended by {}", how.join(", ")),
-                }
-            }
+            Verb::Kill => kill(cluster, &replicas).await?,
             Verb::Terminate => {
                 for id in &replicas {
                     cluster.terminate(*id).await?;
@@ -182,8 +177,6 @@ impl FaultLane for ReplicaLane<'_, '_> {
                 }
             }
             Verb::Freeze | Verb::SlowDisk | Verb::BlockLog => {
-                self.slowed
-                    .extend(replicas.iter().filter(|_| *verb == Verb::SlowDisk));
                 State::Stall(stalls::begin(cluster, *verb, &replicas).await?)
             }
             _ => {
@@ -234,4 +227,13 @@ impl FaultLane for ReplicaLane<'_, '_> {
     async fn watch(&mut self) -> anyhow::Result<()> {
         self.cluster.check().await
     }
+}
+
+async fn kill(cluster: &mut Cluster<'_>, replicas: &[ReplicaId]) -> anyhow::Result<State> {
+    let killed = cluster.kill(replicas).await?;
+    let how: Vec<&str> = killed.iter().map(|one| one.how.as_str()).collect();
+    Ok(State::Killed {
+        by_signal: killed.iter().all(|one| one.by_signal),
+        how: format!("ended by {}", how.join(", ")),
+    })
 }
