@@ -13,6 +13,18 @@ struct Lab {
 }
 
 impl Lab {
+    /// Starts a cluster on hosts of these names.
+    fn up(hosts: &[&str]) -> Lab {
+        let lab = Lab {
+            directory: directory(),
+            // The replicas take the ports from here on.
+            port: free_port(),
+        };
+        lab.write(hosts);
+        lab.done(&["up"]);
+        lab
+    }
+
     /// With hosts of these names, in this order.
     fn write(&self, hosts: &[&str]) {
         let path = self.directory.path();
@@ -81,13 +93,7 @@ fn text(path: &Path) -> &str {
 #[test]
 fn machines_come_and_go_while_a_cluster_works() {
     let _turn = one_at_a_time();
-    let lab = Lab {
-        directory: directory(),
-        // The replicas take the ports from here on.
-        port: free_port(),
-    };
-    lab.write(&["a", "b", "c"]);
-    lab.done(&["up"]);
+    let lab = Lab::up(&["a", "b", "c"]);
     assert_eq!(lab.client(&["put", "colour", "blue"]).code, Some(0));
     let refused = lab.cluster(&["add", "d"]);
     assert_eq!(refused.code, Some(2));
@@ -149,12 +155,7 @@ fn machines_come_and_go_while_a_cluster_works() {
 #[test]
 fn hosts_are_changed_whatever_became_of_them() {
     let _turn = one_at_a_time();
-    let lab = Lab {
-        directory: directory(),
-        port: free_port(),
-    };
-    lab.write(&["a", "b", "c"]);
-    lab.done(&["up"]);
+    let lab = Lab::up(&["a", "b", "c"]);
     lab.done(&["kill", "a"]);
     lab.write(&["a", "b", "c", "d"]);
     // Nothing listens for ssh on that port, and it is no different if ssh is not installed.
@@ -217,12 +218,7 @@ fn hosts_are_changed_whatever_became_of_them() {
 #[test]
 fn a_running_cluster_passes_its_check_and_files_that_were_cut_short_are_in_nobodys_way() {
     let _turn = one_at_a_time();
-    let lab = Lab {
-        directory: directory(),
-        port: free_port(),
-    };
-    lab.write(&["a", "b"]);
-    lab.done(&["up"]);
+    let lab = Lab::up(&["a", "b"]);
     let checked = lab.done(&["check"]).stdout;
     assert!(checked.contains("probably by its replica"), "{checked}");
     let empty = |file| std::fs::write(lab.directory.path().join(file), "").expect("written");
@@ -239,12 +235,7 @@ fn a_running_cluster_passes_its_check_and_files_that_were_cut_short_are_in_nobod
 #[test]
 fn a_host_that_has_lost_its_disk_returns_as_the_error_says() {
     let _turn = one_at_a_time();
-    let lab = Lab {
-        directory: directory(),
-        port: free_port(),
-    };
-    lab.write(&["a", "b", "c"]);
-    lab.done(&["up"]);
+    let lab = Lab::up(&["a", "b", "c"]);
     lab.done(&["kill", "b"]);
     std::fs::remove_dir_all(lab.directory.path().join("b/synod-lab/replica-2")).expect("removed");
     let refused = lab.cluster(&["restart", "b"]);
@@ -262,12 +253,7 @@ fn a_host_that_has_lost_its_disk_returns_as_the_error_says() {
 #[test]
 fn a_host_that_takes_no_more_files_prevents_no_change() {
     let _turn = one_at_a_time();
-    let lab = Lab {
-        directory: directory(),
-        port: free_port(),
-    };
-    lab.write(&["a", "b"]);
-    lab.done(&["up"]);
+    let lab = Lab::up(&["a", "b"]);
     // Not even root can write to a folder.
     let obstacle = lab.directory.path().join("a/synod-lab/client.toml.part");
     std::fs::create_dir(obstacle).expect("made");
@@ -281,12 +267,7 @@ fn a_host_that_takes_no_more_files_prevents_no_change() {
 #[test]
 fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
     let _turn = one_at_a_time();
-    let lab = Lab {
-        directory: directory(),
-        port: free_port(),
-    };
-    lab.write(&["a"]);
-    lab.done(&["up"]);
+    let lab = Lab::up(&["a"]);
     lab.write(&["a", "b"]);
     lab.done(&["replace", "a", "b", "--dry-run"]);
     let path = lab.directory.path().join("lab.toml");
@@ -306,12 +287,7 @@ fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
 #[test]
 fn a_new_host_gets_the_list_of_revoked_keys() {
     let _turn = one_at_a_time();
-    let lab = Lab {
-        directory: directory(),
-        port: free_port(),
-    };
-    lab.write(&["a"]);
-    lab.done(&["up"]);
+    let lab = Lab::up(&["a"]);
     let (path, line) = (lab.directory.path(), "ab".repeat(32));
     let own = path.join("lab.state/certificates/revoked.txt");
     std::fs::write(&own, &line).expect("written");
