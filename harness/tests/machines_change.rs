@@ -4,7 +4,7 @@ use std::path::Path;
 
 use synod_process::folder_lock::FolderLock;
 
-use crate::common::{Finished, directory, free_port, one_at_a_time, run, wait_until};
+use crate::common::{Finished, directory, free_port, one_at_a_time, run, synod, wait_until};
 
 /// An inventory, its cluster, and the end of both.
 struct Lab {
@@ -281,6 +281,28 @@ fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
     lab.done(&["restart", "a"]);
     let added = [(); 2].map(|()| lab.done(&["add", "b", "--json"]).json()["replica"].take());
     assert_eq!(added, [2, 3]);
+    lab.done(&["down"]);
+}
+
+#[test]
+fn a_replacement_that_is_repeated_halfway_adds_no_second_replica() {
+    let _turn = one_at_a_time();
+    let lab = Lab::up(&["a"]);
+    lab.write(&["a", "b"]);
+    let path = lab.directory.path().join("lab.toml");
+    let inventory = std::fs::read_to_string(&path).expect("text");
+    std::fs::write(&path, inventory + "replicas = 2\n").expect("written");
+    // It ends when it can't say that the new replica has its vote.
+    let full = std::fs::File::options().write(true).open("/dev/full");
+    synod()
+        .args(["cluster", "--inventory", text(&path), "replace", "a", "b"])
+        .stdout(full.expect("there"))
+        .output()
+        .expect("started");
+    assert_eq!(lab.replicas().len(), 2);
+    lab.done(&["replace", "a", "b"]);
+    lab.write(&["b"]);
+    assert_eq!(lab.replicas(), [(2, "b".to_owned())]);
     lab.done(&["down"]);
 }
 

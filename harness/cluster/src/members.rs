@@ -38,6 +38,12 @@ pub struct Change<'a> {
 
 impl Change<'_> {
     pub async fn add(&self, host: &str) -> anyhow::Result<()> {
+        let id = self.join(host).await?;
+        self.settle(id)
+    }
+
+    /// Returns the id of the replica. Until that is [settled](Change::settle), a repeated command goes on with the same one.
+    async fn join(&self, host: &str) -> anyhow::Result<u8> {
         let mut started = self.started()?;
         let index = self.inventory.host(host)?;
         let (place, is_new) = self.place_on(index, &mut started)?;
@@ -47,7 +53,7 @@ impl Change<'_> {
                 true => format!("would become replica {id} ({})", place.address),
                 false => format!("has replica {id} already"),
             };
-            return self.tell(host, id, &what);
+            return self.tell(host, id, &what).map(|()| id);
         }
         let mut known = self.inventory.hosts_with_replicas();
         if !known.contains(&index) {
@@ -77,7 +83,6 @@ impl Change<'_> {
             let executable = Arc::new(Executable::own()?);
             if is_new {
                 self.start(fleet, replica, &started, &executable).await?;
-                // From here on a repeated command goes on with it.
                 started.joining.insert(id);
                 self.state.write(&started)?;
                 fleet.keep();
@@ -87,10 +92,16 @@ impl Change<'_> {
             self.ask(replica, &executable, "add", id).await
         })
         .await?;
-        if started.joining.remove(&id) {
+        self.tell(host, id, &format!("has replica {id}, with a vote"))?;
+        Ok(id)
+    }
+
+    fn settle(&self, id: u8) -> anyhow::Result<()> {
+        let mut started = self.started()?;
+        if !self.arguments.dry_run && started.joining.remove(&id) {
             self.state.write(&started)?;
         }
-        self.tell(host, id, &format!("has replica {id}, with a vote"))
+        Ok(())
     }
 
     fn started(&self) -> anyhow::Result<Started> {
@@ -241,7 +252,7 @@ impl Change<'_> {
         if old == new {
             return Err(usage("a host cannot take its own place: name another one"));
         }
-        self.add(new).await?;
+        let id = self.join(new).await?;
         if self.arguments.dry_run && self.would_add(new)? {
             note!("the removal of host {old} can only be judged once host {new} has a vote");
             return Ok(());
@@ -254,7 +265,8 @@ impl Change<'_> {
             inventory: &inventory,
             ..*self
         };
-        rest.remove(old).await
+        rest.remove(old).await?;
+        self.settle(id)
     }
 
     /// Nothing else will know of that folder once the replica is removed.

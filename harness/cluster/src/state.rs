@@ -50,7 +50,7 @@ pub struct Started {
     /// The `data` directory that each replica was started in. Earlier builds did not write it.
     #[serde(default)]
     pub data: BTreeMap<String, PathBuf>,
-    /// The replicas that `add` has started, until they have their votes.
+    /// The replicas that `add` or `replace` has started, until that command has done all its work.
     #[serde(default)]
     pub joining: BTreeSet<u8>,
     /// The first builds did not write it.
