@@ -284,9 +284,8 @@ fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
     lab.done(&["down"]);
 }
 
-#[test]
-fn a_replacement_that_is_repeated_halfway_adds_no_second_replica() {
-    let _turn = one_at_a_time();
+/// Host `b` has room for two replicas. The one that is to replace that of host `a` has its vote.
+fn replaced_halfway() -> Lab {
     let lab = Lab::up(&["a"]);
     lab.write(&["a", "b"]);
     let path = lab.directory.path().join("lab.toml");
@@ -300,9 +299,26 @@ fn a_replacement_that_is_repeated_halfway_adds_no_second_replica() {
         .output()
         .expect("started");
     assert_eq!(lab.replicas().len(), 2);
+    lab
+}
+
+#[test]
+fn a_replacement_that_is_repeated_halfway_adds_no_second_replica() {
+    let _turn = one_at_a_time();
+    let lab = replaced_halfway();
     lab.done(&["replace", "a", "b"]);
     lab.write(&["b"]);
     assert_eq!(lab.replicas(), [(2, "b".to_owned())]);
+    lab.done(&["down"]);
+}
+
+#[test]
+fn a_replacement_that_was_finished_by_hand_does_not_count_for_the_next_addition() {
+    let _turn = one_at_a_time();
+    let lab = replaced_halfway();
+    lab.done(&["remove", "a"]);
+    lab.done(&["add", "b"]);
+    assert_eq!(lab.replicas(), [2, 3].map(|id| (id, "b".to_owned())));
     lab.done(&["down"]);
 }
 

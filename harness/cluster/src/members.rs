@@ -38,22 +38,23 @@ pub struct Change<'a> {
 
 impl Change<'_> {
     pub async fn add(&self, host: &str) -> anyhow::Result<()> {
-        let id = self.join(host).await?;
-        self.settle(id)
+        self.join(host, None).await.map(drop)
     }
 
-    /// Returns the id of the replica. Until that is [settled](Change::settle), a repeated command goes on with the same one.
-    async fn join(&self, host: &str) -> anyhow::Result<u8> {
+    /// Gives `host` a replica with a vote, which may take the place of the host `old`. A command that is repeated halfway goes on with the
+    /// same replica. Returns whether that has its vote, which only a dry run may deny.
+    async fn join(&self, host: &str, old: Option<&str>) -> anyhow::Result<bool> {
         let mut started = self.started()?;
         let index = self.inventory.host(host)?;
-        let (place, is_new) = self.place_on(index, &mut started)?;
+        let (place, is_new) = self.place_on(index, old, &mut started)?;
         let id = place.id.0;
         if self.arguments.dry_run {
-            let what = match self.would_add(host)? {
-                true => format!("would become replica {id} ({})", place.address),
-                false => format!("has replica {id} already"),
+            let has_vote = !is_new && !started.joining.contains(&id);
+            let what = match has_vote {
+                true => format!("has replica {id} already"),
+                false => format!("would become replica {id} ({})", place.address),
             };
-            return self.tell(host, id, &what).map(|()| id);
+            return self.tell(host, id, &what).map(|()| has_vote);
         }
         let mut known = self.inventory.hosts_with_replicas();
         if !known.contains(&index) {
@@ -92,33 +93,29 @@ impl Change<'_> {
             self.ask(replica, &executable, "add", id).await
         })
         .await?;
+        started.joining.remove(&id);
+        (started.successors).extend(old.map(|old| (old.to_owned(), id)));
+        self.state.write(&started)?;
         self.tell(host, id, &format!("has replica {id}, with a vote"))?;
-        Ok(id)
-    }
-
-    fn settle(&self, id: u8) -> anyhow::Result<()> {
-        let mut started = self.started()?;
-        if !self.arguments.dry_run && started.joining.remove(&id) {
-            self.state.write(&started)?;
-        }
-        Ok(())
+        Ok(true)
     }
 
     fn started(&self) -> anyhow::Result<Started> {
         self.state.read()?.ok_or_else(|| not_up(self.inventory))
     }
 
-    fn would_add(&self, host: &str) -> anyhow::Result<bool> {
-        let mut started = self.started()?;
-        let (place, is_new) = self.place_on(self.inventory.host(host)?, &mut started)?;
-        Ok(is_new || started.joining.contains(&place.id.0))
-    }
-
     /// Where the new replica goes, and whether it is new: an earlier command may have begun with it.
-    fn place_on(&self, host: usize, started: &mut Started) -> anyhow::Result<(ReplicaPlace, bool)> {
+    fn place_on(
+        &self,
+        host: usize,
+        old: Option<&str>,
+        started: &mut Started,
+    ) -> anyhow::Result<(ReplicaPlace, bool)> {
         let on_host = |place: &&ReplicaPlace| place.host == host;
         let here = || self.inventory.replicas.iter().filter(on_host);
-        if let Some(place) = here().find(|place| started.joining.contains(&place.id.0)) {
+        let successor = old.and_then(|old| started.successors.get(old));
+        let is_begun = |id: &u8| successor == Some(id) || started.joining.contains(id);
+        if let Some(place) = here().find(|place| is_begun(&place.id.0)) {
             return Ok((place.clone(), false));
         }
         if let Some(place) = self.inventory.free.iter().find(on_host) {
@@ -221,6 +218,9 @@ impl Change<'_> {
                 }
                 self.tell_of_other_data(index, *id, &started);
                 started.remove(*id);
+                if leaving.last().is_some_and(|(last, _)| last == id) {
+                    started.successors.remove(host);
+                }
                 self.state.write(&started)?;
                 self.tell(host, *id, &format!("has replica {id} no longer"))?;
             }
@@ -252,8 +252,7 @@ impl Change<'_> {
         if old == new {
             return Err(usage("a host cannot take its own place: name another one"));
         }
-        let id = self.join(new).await?;
-        if self.arguments.dry_run && self.would_add(new)? {
+        if !self.join(new, Some(old)).await? {
             note!("the removal of host {old} can only be judged once host {new} has a vote");
             return Ok(());
         }
@@ -265,8 +264,7 @@ impl Change<'_> {
             inventory: &inventory,
             ..*self
         };
-        rest.remove(old).await?;
-        self.settle(id)
+        rest.remove(old).await
     }
 
     /// Nothing else will know of that folder once the replica is removed.

@@ -50,9 +50,12 @@ pub struct Started {
     /// The `data` directory that each replica was started in. Earlier builds did not write it.
     #[serde(default)]
     pub data: BTreeMap<String, PathBuf>,
-    /// The replicas that `add` or `replace` has started, until that command has done all its work.
+    /// The replicas that `add` or `replace` has started, until they have a vote.
     #[serde(default)]
     pub joining: BTreeSet<u8>,
+    /// The hosts that `replace` has yet to remove, each with the replica that has taken its place.
+    #[serde(default)]
+    pub successors: BTreeMap<String, u8>,
     /// The first builds did not write it.
     #[serde(default)]
     beginning: Option<Beginning>,
@@ -79,6 +82,7 @@ impl Started {
         self.hosts.remove(&id.to_string());
         self.data.remove(&id.to_string());
         self.joining.remove(&id);
+        self.successors.retain(|_, successor| *successor != id);
     }
 
     pub fn beginning(&self) -> anyhow::Result<&Beginning> {
@@ -200,6 +204,7 @@ impl State {
             hosts: hosts().map(|(id, host)| (id, host.name.clone())).collect(),
             data: hosts().map(|(id, host)| (id, host.data.clone())).collect(),
             joining: BTreeSet::new(),
+            successors: BTreeMap::new(),
             beginning: Some(Beginning {
                 founders,
                 options: options.clone(),
