@@ -272,6 +272,8 @@ impl ClientLoop {
             let watched = self.operations.as_mut().and_then(|operations| {
                 operations.next(kind, first, shared.now_ns(), &mut shared.log.borrow_mut())
             });
+            // A command of the history leads its run, and its key may have no value.
+            let ordinary = first + u64::from(watched.is_some())..first + u64::from(taken);
             let run = match (kind, watched) {
                 (Kind::Reads | Kind::Queries, watched) => {
                     let in_session = kind == Kind::Reads;
@@ -302,7 +304,8 @@ impl ClientLoop {
                     reads.sent(taken, start);
                     self.client.submit_queries(run, taken)?
                 }
-                (Kind::Reads, _) => {
+                (Kind::Reads, Some(reads)) => {
+                    reads.expect_values(ordinary);
                     self.in_flight.sent_reads(first, taken, start);
                     self.client.submit(run, taken)?
                 }
@@ -355,6 +358,9 @@ impl ClientLoop {
         );
         if let Some(operations) = &mut self.operations {
             operations.note(replies, shared.now_ns(), &mut shared.log.borrow_mut())?;
+        }
+        if let Some(reads) = &mut self.reads {
+            reads.note_replies(replies)?;
         }
         self.answers.add_frame(count, &replies.replies);
         self.answered += u64::from(count);

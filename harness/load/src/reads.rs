@@ -1,7 +1,11 @@
-//! The reads in a client's load: how many there are among the next operations, and those that go past the log.
+//! The reads in a client's load: how many there are among the next operations, those that go past the log, and whether they find
+//! their keys.
+
+use std::collections::VecDeque;
+use std::ops::Range;
 
 use synod_engine::random::SplitMix64;
-use synod_engine::wire::client::{Answers, runs};
+use synod_engine::wire::client::{Answers, Replies, runs};
 use synod_node::choices::Consistency;
 use synod_records::load_result::READ_PROBLEM;
 use synod_records::mix::Mix;
@@ -21,6 +25,8 @@ pub struct Reads {
     /// The number of the next query, from 1.
     next: u64,
     answered: u64,
+    /// The commands of the session that read and have to find a value, until they are answered.
+    in_log: VecDeque<Range<u64>>,
     /// Whether reads came first the last time.
     were_first: bool,
 }
@@ -40,6 +46,7 @@ impl Reads {
             queries: InFlight::default(),
             next: 1,
             answered: 0,
+            in_log: VecDeque::new(),
             were_first: false,
         }
     }
@@ -83,6 +90,28 @@ impl Reads {
     pub fn sent(&mut self, count: u32, start: Start) {
         self.queries.sent_reads(self.next, count, start);
         self.next += u64::from(count);
+    }
+
+    /// These commands of the session read keys that had a value before the load began.
+    pub fn expect_values(&mut self, commands: Range<u64>) {
+        self.in_log.push_back(commands);
+    }
+
+    /// Takes the replies to all commands of the session, in their order.
+    pub fn note_replies(&mut self, replies: &Replies) -> anyhow::Result<()> {
+        for (number, reply) in (replies.first.0..).zip(runs(&replies.replies)) {
+            while self.in_log.front().is_some_and(|it| it.end <= number) {
+                self.in_log.pop_front();
+            }
+            let Some(reads) = self.in_log.front() else {
+                break;
+            };
+            anyhow::ensure!(
+                !reads.contains(&number) || reply.first() == Some(&VALUE),
+                "{READ_PROBLEM} in command {number}, although every key had a value before"
+            );
+        }
+        Ok(())
     }
 
     /// Takes answers. Every key had a value before the load began, except those of the history. An old state may lack it.

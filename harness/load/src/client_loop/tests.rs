@@ -5,8 +5,10 @@ use bytes::{Bytes, BytesMut};
 use synod_engine::client::REQUEST_BYTES_MAX;
 use synod_engine::ids::{Ballot, ClusterId, ReplicaId, SessionId};
 use synod_engine::wire::client::{ClientMessage, LENGTH_BYTES, ReadMode, Replies, ServerMessage};
-use synod_node::choices::MachineChoice;
+use synod_node::choices::{Consistency, MachineChoice};
 use synod_records::load_file::{Load, LoadFile, RedisTarget, Target};
+use synod_records::load_result::READ_PROBLEM;
+use synod_records::mix::Mix;
 use tokio::net::TcpListener;
 
 use super::ClientLoop;
@@ -27,7 +29,7 @@ const SESSION: SessionId = SessionId(1);
 #[tokio::test]
 async fn an_open_loop_sends_one_request_after_a_burst_of_replies() {
     let local = tokio::task::LocalSet::new();
-    let (requests, bursts, ticks) = local.run_until(play()).await;
+    let (requests, bursts, ticks) = local.run_until(play(None)).await.unwrap();
     // A burst may arrive in two parts.
     let expected = ticks + 2 * bursts + 2;
     assert!(
@@ -36,15 +38,41 @@ async fn an_open_loop_sends_one_request_after_a_burst_of_replies() {
     );
 }
 
-/// Returns the requests that the replica got, its bursts of replies, and how often the pacer could tick meanwhile.
-async fn play() -> (u64, u64, u64) {
+/// The replica's replies are empty, so they have no value.
+#[tokio::test]
+async fn a_read_through_the_log_that_finds_nothing_ends_the_load() {
+    for reads in [0.0, 0.5] {
+        let mix = Mix {
+            reads,
+            consistency: Consistency::Log,
+            ..Mix::default()
+        };
+        let local = tokio::task::LocalSet::new();
+        let error = local.run_until(play(Some(mix))).await.err();
+        let has_missed = error.as_ref().map(|error| error.contains(READ_PROBLEM));
+        assert_eq!(has_missed, (reads > 0.0).then_some(true), "{error:?}");
+    }
+}
+
+/// Returns the requests that the replica got, its bursts of replies, and how often the pacer could tick meanwhile; or the client's error.
+async fn play(mix: Option<Mix>) -> Result<(u64, u64, u64), String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let file = load_file(RedisTarget {
+    let mut file = load_file(RedisTarget {
         address: address.into(),
         user: None,
         password_file: None,
     });
+    if mix.is_some() {
+        (file.mix, file.state_machine, file.payload_bytes) = (mix, MachineChoice::Kv, 64);
+        // An open loop that gives up waits for the end of its window.
+        file.load = Load::Closed {
+            outstanding: 16,
+            clients: 1,
+            connections: None,
+            greedy: None,
+        };
+    }
     let shared = Rc::new(Shared::new(Instant::now(), 0, file.seconds).unwrap());
     let replica = tokio::task::spawn_local(answer_in_bursts(listener, Rc::clone(&shared)));
     let config = StreamClientConfig {
@@ -62,8 +90,10 @@ async fn play() -> (u64, u64, u64) {
         end = ClientLoop::new(&file, 0, client).run(Rc::clone(&shared)) => end,
         Err(error) = shared.pacer.run() => panic!("{error}"),
     };
-    assert_eq!(end.error, None);
-    replica.await.unwrap()
+    match end.error {
+        Some(error) => Err(error),
+        None => Ok(replica.await.unwrap()),
+    }
 }
 
 async fn answer_in_bursts(listener: TcpListener, shared: Rc<Shared>) -> (u64, u64, u64) {
