@@ -117,8 +117,10 @@ fn a_profile_of_reads_leaves_out_the_writing_of_their_keys() {
 fn what_cannot_be_profiled_is_said_in_one_line() {
     let folder = directory();
     let out = folder.path().to_str().expect("UTF-8");
-    let cases: [(&[&str], &str); 5] = [
+    let cases: [(&[&str], &str); 7] = [
         (&["--instructions", "--payload", "1024"], "--payload"),
+        (&["--instructions", "--no-thrift"], "--no-thrift"),
+        (&["--instructions", "--driver", "quinn"], "--driver"),
         (&["--kill-leader-after", "1"], "steady run"),
         (
             &["--record-seconds", "10", "--seconds", "10"],
@@ -131,7 +133,11 @@ fn what_cannot_be_profiled_is_said_in_one_line() {
         ),
     ];
     for (flags, expected) in cases {
-        let finished = run(&[&["profile", "--out", out], flags].concat());
+        let command = match flags[0] {
+            "--instructions" => &["profile"][..],
+            _ => &["profile", "--out", out],
+        };
+        let finished = run(&[command, flags].concat());
         assert_eq!(finished.code, Some(2), "{flags:?}: {}", finished.stderr);
         assert!(
             finished.complaint().contains(expected),

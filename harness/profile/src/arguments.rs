@@ -2,27 +2,9 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, Command, Id};
 use synod_experiment::run::arguments::RunArguments;
 use synod_process::numbers::{count, seconds};
-
-/// What somebody could expect the loop of `--instructions` to follow. It is always the same.
-const OF_A_RUN: [&str; 14] = [
-    "record_seconds",
-    "keep_perf",
-    "inventory",
-    "replicas",
-    "outstanding",
-    "rate",
-    "clients",
-    "payload",
-    "seconds",
-    "state_machine",
-    "fault",
-    "network",
-    "system",
-    "transport",
-];
 
 #[derive(Args)]
 #[command(after_help = PROFILE_EXAMPLES)]
@@ -34,7 +16,7 @@ pub struct ProfileArguments {
     #[arg(long)]
     pub keep_perf: bool,
     /// Instead, count instructions per command with callgrind on a deterministic loop, and compare them with the baseline
-    #[arg(long, conflicts_with_all = OF_A_RUN)]
+    #[arg(long, conflicts_with_all = flags_of_a_run())]
     pub instructions: bool,
     /// The baseline that --instructions compares with
     #[arg(
@@ -49,6 +31,14 @@ pub struct ProfileArguments {
     pub save_baseline: bool,
     #[command(flatten)]
     pub run: RunArguments,
+}
+
+/// The loop of `--instructions` is always the same, so it would ignore these.
+fn flags_of_a_run() -> Vec<Id> {
+    let run = RunArguments::augment_args(Command::new("run"));
+    let flags = run.get_arguments().map(|flag| flag.get_id().clone());
+    let of_perf = ["record_seconds", "keep_perf"].map(Id::from);
+    flags.filter(|id| id != "json").chain(of_perf).collect()
 }
 
 /// The loop that instructions are counted on.
