@@ -104,7 +104,7 @@ impl Leader {
             peers: peers.iter().map(Peer::new).collect(),
             flow: Flow::default(),
             slowdown: Slowdown::new(now),
-            thrift: Thrift::new(&config.timers, now),
+            thrift: Thrift::new(config, now),
             silence: Silence::since(now),
             slot_rate: SlotRate::new(now, next.previous()),
             gathering: Gathering::new(&config.timers),
@@ -269,7 +269,7 @@ impl Leader {
             .iter()
             .filter_map(|peer| round_trips.queue_ns(peer.replica));
         if let (Some(thrift), Some(queue_ns)) = (&mut self.thrift, queues.max()) {
-            thrift.follow_queue(queue_ns, &config.limits);
+            thrift.follow_queue(queue_ns);
         }
         streams.sort_by_key(|peer| peer.round_trip_ns);
         let needed = streams.len().min(usize::from(config.quorums.accept) - 1);

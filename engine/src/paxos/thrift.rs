@@ -10,10 +10,10 @@
 //!
 //! Nothing about safety depends on this: a value that is withheld is a message that is delayed.
 
-use crate::config::{Limits, Timers};
+use crate::config::Config;
 use crate::ids::{ReplicaId, ReplicaSet, Slot, Time, earliest};
 
-/// So much may be withheld however slow the links are.
+/// So much may be withheld however slow the links are, if the leader has the memory.
 const BACKLOG_BYTES_MIN: usize = 256 << 10;
 /// To wait for more than this saves next to nothing.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
@@ -43,6 +43,8 @@ pub struct Thrift {
     usual_bytes: u64,
     /// With so many bytes, one is complete before the interval has passed.
     backlog_bytes_max: usize,
+    /// What has left the leader's memory would have to be fetched from its log.
+    room_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +68,8 @@ pub struct ReleaseTime {
 
 impl Thrift {
     /// `None` if it is turned off. Nothing is withheld for longer than a heartbeat, or followers would begin to fetch it.
-    pub fn new(timers: &Timers, now: Time) -> Option<Thrift> {
+    pub fn new(config: &Config, now: Time) -> Option<Thrift> {
+        let (timers, room_bytes) = (&config.timers, config.limits.cache_bytes_max / 2);
         let interval_ns = timers.thrift_ns.min(timers.heartbeat_ns / 2);
         (interval_ns > 0).then_some(Thrift {
             interval_ns,
@@ -77,7 +80,8 @@ impl Thrift {
             withheld: None,
             usual_ns: 0,
             usual_bytes: 0,
-            backlog_bytes_max: BACKLOG_BYTES_MIN,
+            backlog_bytes_max: BACKLOG_BYTES_MIN.min(room_bytes),
+            room_bytes,
         })
     }
 
@@ -117,12 +121,11 @@ impl Thrift {
 
     /// Packets usually take `queue_ns` longer than they would on idle links. Most of that is taken to be the time for a usual backlog. A longer one
     /// would still fill the leader's interface when the next value is to leave.
-    pub fn follow_queue(&mut self, queue_ns: u64, limits: &Limits) {
+    pub fn follow_queue(&mut self, queue_ns: u64) {
         let spare_ns = self.usual_ns - self.usual_ns / HEAD_START_PART;
         let bytes = self.usual_bytes.saturating_mul(spare_ns) / queue_ns.max(1);
-        // What has left the leader's memory would have to be fetched from its log.
-        let bytes = (bytes as usize).min(limits.cache_bytes_max / 2);
-        self.backlog_bytes_max = bytes.clamp(BACKLOG_BYTES_MIN, BACKLOG_BYTES_MAX);
+        let bytes = (bytes as usize).clamp(BACKLOG_BYTES_MIN, BACKLOG_BYTES_MAX);
+        self.backlog_bytes_max = bytes.min(self.room_bytes);
     }
 
     /// A value was chosen after `took_ns`, when the followers in `voters` had accepted it; `None` if all had. Where values take longer

@@ -129,17 +129,22 @@ struct Heavy {
 }
 
 impl Heavy {
-    /// After the leader has sent backlogs of three values, behind which packets took `queue_us` longer than on an idle link.
+    /// After the leader has sent backlogs of the least length, behind which packets took `queue_us` longer than on an idle link.
     fn with_queue(queue_us: Option<u64>) -> Heavy {
         Heavy::of(config(3), queue_us)
     }
 
     fn of(config: Config, queue_us: Option<u64>) -> Heavy {
+        let values = if config.limits.cache_bytes_max < 512 << 10 {
+            2
+        } else {
+            3
+        };
         let (one, own) = thrifty_with(config, 300);
         let mut heavy = Heavy { one, own, slot: 2 };
         // The window of the other follower has to grow first.
         let backlogs: Vec<_> = (0..100).map(|_| heavy.backlog()).collect();
-        assert_eq!(backlogs[50..], [(3, 0); 50]);
+        assert_eq!(backlogs[50..], [(values, 0); 50]);
         if let Some(queue_us) = queue_us {
             heavy.report(2, 0);
             heavy.report(3, queue_us);
@@ -203,9 +208,12 @@ fn only_so_many_bytes_are_withheld_as_the_links_carry_while_a_value_waits_for_di
 
 #[test]
 fn a_backlog_fits_into_the_memory_of_the_leader() {
-    let mut config = config(3);
-    config.limits.cache_bytes_max = 700 << 10;
-    assert_eq!(Heavy::of(config, Some(0)).backlog().0, 4);
+    for (cache_kib, queue_us, values) in [(700, Some(0), 4), (300, Some(0), 2), (300, None, 2)] {
+        let mut config = config(3);
+        config.limits.cache_bytes_max = cache_kib << 10;
+        let found = Heavy::of(config, queue_us).backlog().0;
+        assert_eq!(found, values, "with {cache_kib} KiB and {queue_us:?}");
+    }
 }
 
 #[test]
