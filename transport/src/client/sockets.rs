@@ -251,9 +251,11 @@ impl Sockets {
         .await;
     }
 
+    /// An empty buffer for the next datagrams. Each one comes back to the socket that has sent it.
     pub fn buffer(&mut self) -> Vec<u8> {
-        let first = self.all.iter_mut().flatten().next();
-        first.expect("there is always a socket").datagrams.buffer()
+        let sockets = self.all.iter_mut().flatten();
+        let mut buffers = sockets.map(|socket| socket.datagrams.buffer());
+        buffers.find(|it| it.capacity() > 0).unwrap_or_default()
     }
 
     pub fn recycle(&mut self, buffer: Vec<u8>) {
@@ -355,6 +357,26 @@ mod tests {
         assert!(sockets.is_blocked());
         let wait = tokio::time::timeout(Duration::from_secs(10), sockets.ready());
         wait.await.expect("nothing else could end it");
+    }
+
+    #[tokio::test]
+    async fn a_buffer_is_used_again_whichever_socket_has_sent_it() {
+        let orders = Arc::default();
+        let [first, second] = [(); 2].map(|()| bind(true, &orders).ok());
+        let mut sockets = Sockets::new(first, second, &orders);
+        let replica = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+        for socket in 0..2 {
+            let transmit = Transmit {
+                destination: replica.local_addr().expect("bound"),
+                ecn: None,
+                size: 1_000,
+                segment_size: None,
+                src_ip: None,
+            };
+            sockets.post(socket, transmit, vec![0; 1_000]);
+            sockets.flush();
+            assert_eq!(sockets.buffer().capacity(), 1_000, "socket {socket}");
+        }
     }
 
     #[tokio::test]
