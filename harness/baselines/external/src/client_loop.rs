@@ -11,6 +11,7 @@ use synod_engine::random::SplitMix64;
 use synod_load::open_loop::OpenLoop;
 use synod_load::schedule::Schedule;
 use synod_load::{ClientEnd, QueryTotals, Shared};
+use synod_records::load_result::READ_PROBLEM;
 use synod_records::verdict::ClientAccount;
 
 use crate::books::Books;
@@ -175,7 +176,11 @@ impl<T: Target> ClientLoop<T> {
             self.keys.give_back(done.key);
         }
         if done.error.is_some() {
-            self.tally.error = done.error;
+            // No later error hides a lost key.
+            let earlier = self.tally.error.take();
+            self.tally.error = earlier
+                .filter(|it| it.contains(READ_PROBLEM))
+                .or(done.error);
             return;
         }
         let now_ns = shared.now_ns();

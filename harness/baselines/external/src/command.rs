@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_records::load_result::READ_PROBLEM;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::target::Target;
@@ -91,14 +92,22 @@ impl Command {
         loop {
             let attempt = async {
                 match &self.value {
-                    Some(value) => target.write(self.key, value.clone()).await,
+                    Some(value) => target.write(self.key, value.clone()).await.map(|()| true),
                     None => target.read(self.key).await,
                 }
             };
             let ended = timeout(limit, attempt).await;
             let was_cut_short = ended.is_err();
             let error = match ended {
-                Ok(Ok(())) => return done,
+                Ok(Ok(true)) => return done,
+                // That is a wrong answer, which a later one must not hide.
+                Ok(Ok(false)) => {
+                    let key = self.key;
+                    done.error = Some(format!(
+                        "{READ_PROBLEM} for key {key}, although it had a value before"
+                    ));
+                    return done;
+                }
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => {
                     done.unanswered += 1;
@@ -128,7 +137,7 @@ mod tests {
     use crate::target::{Cluster, KeySpace};
     use crate::values::Stamp;
 
-    /// Refuses three attempts at once, and swallows the fourth.
+    /// Refuses three attempts to write at once, and swallows the fourth. The first read finds nothing.
     #[derive(Default)]
     struct Failing(RefCell<Vec<Instant>>);
 
@@ -151,6 +160,11 @@ mod tests {
             }
         }
 
+        async fn read(&self, _: u64) -> anyhow::Result<bool> {
+            self.0.borrow_mut().push(Instant::now());
+            Ok(self.0.borrow().len() > 1)
+        }
+
         async fn read_back(_: &Cluster, _: &mut impl FnMut(u64, Stamp)) -> anyhow::Result<()> {
             Ok(())
         }
@@ -171,6 +185,21 @@ mod tests {
         let attempts = target.0.borrow();
         let gaps = attempts.windows(2).map(|pair| pair[1] - pair[0]);
         assert!(gaps.eq([PAUSE, PAUSE, PAUSE, RETRY_PATIENCE + PAUSE]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_that_finds_nothing_is_not_repeated() {
+        let command = Command {
+            number: 0,
+            key: 0,
+            start_ns: 0,
+            value: None,
+        };
+        let target = Rc::new(Failing::default());
+        let done = command
+            .run(target, Patience::default(), Duration::MAX)
+            .await;
+        assert!(done.error.is_some_and(|error| error.contains(READ_PROBLEM)));
     }
 
     #[test]

@@ -92,8 +92,8 @@ pub trait Target: Sized + 'static {
         anyhow::bail!("the clients of this system only write")
     }
 
-    /// One linearizable read of a key that has a value.
-    async fn read(&self, _key: u64) -> anyhow::Result<()> {
+    /// One linearizable read of a key that was given a value. Returns whether it still has one.
+    async fn read(&self, _key: u64) -> anyhow::Result<bool> {
         anyhow::bail!("the clients of this system only write")
     }
 

@@ -68,10 +68,9 @@ impl Target for Etcd {
     }
 
     /// As the library does it by default, which is linearizable.
-    async fn read(&self, key: u64) -> anyhow::Result<()> {
+    async fn read(&self, key: u64) -> anyhow::Result<bool> {
         let answer = self.client.clone().get(to_read(key), None).await?;
-        anyhow::ensure!(answer.count() == 1, "a key that was written has no value");
-        Ok(())
+        Ok(answer.count() == 1)
     }
 
     async fn read_back(
