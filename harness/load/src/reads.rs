@@ -106,8 +106,9 @@ impl Reads {
             let Some(reads) = self.in_log.front() else {
                 break;
             };
+            // A reply that found no room is empty, and says nothing about its key.
             anyhow::ensure!(
-                !reads.contains(&number) || reply.first() == Some(&VALUE),
+                !reads.contains(&number) || matches!(reply, [] | [VALUE, ..]),
                 "{READ_PROBLEM} in command {number}, although every key had a value before"
             );
         }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use synod_engine::client::REQUEST_BYTES_MAX;
 use synod_engine::ids::{Ballot, ClusterId, ReplicaId, SessionId};
-use synod_engine::wire::client::{ClientMessage, LENGTH_BYTES, ReadMode, Replies, ServerMessage};
+use synod_engine::wire::client::{ClientMessage, ReadMode, Replies, ServerMessage};
 use synod_node::choices::{Consistency, MachineChoice};
 use synod_records::load_file::{Load, LoadFile, RedisTarget, Target};
 use synod_records::load_result::READ_PROBLEM;
@@ -24,12 +24,15 @@ const SILENCE: Duration = Duration::from_millis(50);
 const BURSTS: u64 = 12;
 const REPLICA: ReplicaId = ReplicaId(1);
 const SESSION: SessionId = SessionId(1);
+/// Replies of the key-value store: one that found no room, and one for a key without a value.
+const DROPPED: &[u8] = &[];
+const NOT_FOUND: &[u8] = &[2];
 
 /// A request after each reply made the load the slowest part of a saturated run over TCP.
 #[tokio::test]
 async fn an_open_loop_sends_one_request_after_a_burst_of_replies() {
     let local = tokio::task::LocalSet::new();
-    let (requests, bursts, ticks) = local.run_until(play(None)).await.unwrap();
+    let (requests, bursts, ticks) = local.run_until(play(None, DROPPED)).await.unwrap();
     // A burst may arrive in two parts.
     let expected = ticks + 2 * bursts + 2;
     assert!(
@@ -38,24 +41,27 @@ async fn an_open_loop_sends_one_request_after_a_burst_of_replies() {
     );
 }
 
-/// The replica's replies are empty, so they have no value.
 #[tokio::test]
 async fn a_read_through_the_log_that_finds_nothing_ends_the_load() {
-    for reads in [0.0, 0.5] {
+    for (reads, reply, is_lost) in [
+        (0.0, NOT_FOUND, false),
+        (0.5, NOT_FOUND, true),
+        (0.5, DROPPED, false),
+    ] {
         let mix = Mix {
             reads,
             consistency: Consistency::Log,
             ..Mix::default()
         };
         let local = tokio::task::LocalSet::new();
-        let error = local.run_until(play(Some(mix))).await.err();
+        let error = local.run_until(play(Some(mix), reply)).await.err();
         let has_missed = error.as_ref().map(|error| error.contains(READ_PROBLEM));
-        assert_eq!(has_missed, (reads > 0.0).then_some(true), "{error:?}");
+        assert_eq!(has_missed, is_lost.then_some(true), "{error:?}");
     }
 }
 
 /// Returns the requests that the replica got, its bursts of replies, and how often the pacer could tick meanwhile; or the client's error.
-async fn play(mix: Option<Mix>) -> Result<(u64, u64, u64), String> {
+async fn play(mix: Option<Mix>, reply: &'static [u8]) -> Result<(u64, u64, u64), String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut file = load_file(RedisTarget {
@@ -74,7 +80,7 @@ async fn play(mix: Option<Mix>) -> Result<(u64, u64, u64), String> {
         };
     }
     let shared = Rc::new(Shared::new(Instant::now(), 0, file.seconds).unwrap());
-    let replica = tokio::task::spawn_local(answer_in_bursts(listener, Rc::clone(&shared)));
+    let replica = tokio::task::spawn_local(answer_in_bursts(listener, reply, Rc::clone(&shared)));
     let config = StreamClientConfig {
         cluster: ClusterId(1),
         replicas: vec![(REPLICA, address)],
@@ -96,7 +102,12 @@ async fn play(mix: Option<Mix>) -> Result<(u64, u64, u64), String> {
     }
 }
 
-async fn answer_in_bursts(listener: TcpListener, shared: Rc<Shared>) -> (u64, u64, u64) {
+async fn answer_in_bursts(
+    listener: TcpListener,
+    reply: &[u8],
+    shared: Rc<Shared>,
+) -> (u64, u64, u64) {
+    let reply = [&(reply.len() as u32).to_le_bytes(), reply].concat();
     let (socket, _) = listener.accept().await.unwrap();
     let (stream, mut frames) = stream::open(socket, None, 1 << 20).await.unwrap();
     frames.exact(HELLO_BYTES).await.unwrap();
@@ -126,7 +137,7 @@ async fn answer_in_bursts(listener: TcpListener, shared: Rc<Shared>) -> (u64, u6
                         session: SESSION,
                         first: request.first,
                         count: request.count,
-                        replies: Bytes::from(vec![0; request.count as usize * LENGTH_BYTES]),
+                        replies: Bytes::from(reply.repeat(request.count as usize)),
                     }));
                 }
                 ClientMessage::Close { .. } => return counted.unwrap(),
