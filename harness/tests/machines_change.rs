@@ -288,10 +288,20 @@ fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
 fn replaced_halfway() -> Lab {
     let lab = Lab::up(&["a"]);
     lab.write(&["a", "b"]);
+    give_last_host_room_for_two(&lab);
+    replace_halfway(&lab);
+    lab
+}
+
+fn give_last_host_room_for_two(lab: &Lab) {
     let path = lab.directory.path().join("lab.toml");
     let inventory = std::fs::read_to_string(&path).expect("text");
     std::fs::write(&path, inventory + "replicas = 2\n").expect("written");
-    // It ends when it can't say that the new replica has its vote.
+}
+
+/// The command ends when it can't say that the replica of host `b` has its vote.
+fn replace_halfway(lab: &Lab) {
+    let path = lab.directory.path().join("lab.toml");
     let full = std::fs::File::options().write(true).open("/dev/full");
     synod()
         .args(["cluster", "--inventory", text(&path), "replace", "a", "b"])
@@ -299,7 +309,6 @@ fn replaced_halfway() -> Lab {
         .output()
         .expect("started");
     assert_eq!(lab.replicas().len(), 2);
-    lab
 }
 
 #[test]
@@ -318,6 +327,17 @@ fn a_replacement_that_was_finished_by_hand_does_not_count_for_the_next_addition(
     let lab = replaced_halfway();
     lab.done(&["remove", "a"]);
     lab.done(&["add", "b"]);
+    assert_eq!(lab.replicas(), [2, 3].map(|id| (id, "b".to_owned())));
+    lab.done(&["down"]);
+}
+
+#[test]
+fn a_replacement_by_a_member_adds_a_replica_if_it_is_repeated_with_room_for_one() {
+    let _turn = one_at_a_time();
+    let lab = Lab::up(&["a", "b"]);
+    replace_halfway(&lab);
+    give_last_host_room_for_two(&lab);
+    lab.done(&["replace", "a", "b"]);
     assert_eq!(lab.replicas(), [2, 3].map(|id| (id, "b".to_owned())));
     lab.done(&["down"]);
 }

@@ -93,9 +93,11 @@ impl Change<'_> {
             self.ask(replica, &executable, "add", id).await
         })
         .await?;
-        started.joining.remove(&id);
-        (started.successors).extend(old.map(|old| (old.to_owned(), id)));
-        self.state.write(&started)?;
+        // A replica that the host had before takes nobody's place.
+        if started.joining.remove(&id) {
+            (started.successors).extend(old.map(|old| (old.to_owned(), id)));
+            self.state.write(&started)?;
+        }
         self.tell(host, id, &format!("has replica {id}, with a vote"))?;
         Ok(true)
     }
