@@ -58,8 +58,8 @@ pub struct Timers {
     pub gather_ns: u64,
     /// A batch that is not full leaves no sooner than this after the one before it; see [`crate::paxos::linger`].
     pub linger_ns: u64,
-    /// While values keep coming, followers that no quorum needs get them only this often, or half as often if they are several; see
-    /// [`crate::paxos::thrift`]. Zero: every follower gets every value at once.
+    /// While values keep coming, followers that no quorum needs get them only this often; see [`crate::paxos::thrift`]. Zero:
+    /// every follower gets every value at once.
     pub thrift_ns: u64,
     /// Whether and how long a leader answers queries without asking the others.
     pub lease: LeaseTerms,

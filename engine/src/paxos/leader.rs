@@ -411,10 +411,10 @@ impl Leader {
         self.gathering.on_chosen(took_ns);
         if let Some(thrift) = &mut self.thrift {
             let peers = self.peers.iter().map(|peer| peer.replica);
-            let has_accepted = |peer: &ReplicaId| self.tally.through(*peer) >= commit_index;
-            let voters = peers.clone().filter(has_accepted).collect();
-            let others = peers.filter(|peer| !has_accepted(peer)).collect();
-            thrift.on_chosen(now, took_ns, voters, others);
+            let voters = peers.filter(|peer| self.tally.through(*peer) >= commit_index);
+            let voters: ReplicaSet = voters.collect();
+            let are_some = voters.len() < self.peers.len();
+            thrift.on_chosen(now, took_ns, are_some.then_some(voters));
         }
         Some(took_ns)
     }
@@ -424,18 +424,6 @@ impl Leader {
         let open = self.in_flight.iter();
         let thrift = self.thrift.as_ref()?;
         thrift.release_time(open.map(|open| (open.slot, open.proposed_at)))
-    }
-
-    /// Releases the values whose time has come, and returns whether that is because a value takes too long or no new one comes.
-    pub fn release_due(&mut self, now: Time) -> bool {
-        if let Some(thrift) = &mut self.thrift {
-            thrift.release_backlog(now);
-        }
-        let is_timeout = self.release_time().is_some_and(|time| time.due <= now);
-        if is_timeout {
-            self.release(now);
-        }
-        is_timeout
     }
 
     /// Every peer may be sent everything that has been proposed.

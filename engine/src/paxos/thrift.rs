@@ -6,8 +6,7 @@
 //! asked early when a value takes longer than usual (Dean, Barroso, "The tail at scale", CACM 2013, on hedged requests).
 //!
 //! What they get together is a *backlog*. Under a heavy load, it is as long as the links carry while a value waits for disks, and it leaves
-//! in that time. Where several followers wait, one half gets it and the other half is *passed over*, alternately. Each then gets
-//! backlogs twice as long, and the links carry no more at once. See docs/decisions/44-thrift.md.
+//! in that time. See docs/decisions/44-thrift.md.
 //!
 //! Nothing about safety depends on this: a value that is withheld is a message that is delayed.
 
@@ -28,20 +27,15 @@ const SMOOTHING: u64 = 8;
 /// What a leader withholds, and from whom.
 #[derive(Clone, Debug)]
 pub struct Thrift {
-    /// How often a backlog leaves while values keep coming. None waits for more than twice this time.
+    /// How often the others get values while they keep coming. No value is withheld for more than twice this time.
     interval_ns: u64,
-    /// Whether two such waits end within a heartbeat.
-    may_pass_over: bool,
     /// A head start needs as fine a timer as a batch that gathers, so it has the same limit.
     head_start_max_ns: u64,
     /// Those that get each value at once, because the last one was chosen by their votes. `None`: everybody does.
     prompt: Option<ReplicaSet>,
-    /// The followers that are not among those.
-    others: ReplicaSet,
-    /// Everybody who was not passed over may be sent the slots up to this one.
+    /// Everybody may be sent the slots up to this one.
     released: Slot,
     released_at: Time,
-    passed_over: Option<PassedOver>,
     withheld: Option<Withheld>,
     /// From the proposal of a value until it is chosen.
     usual_ns: u64,
@@ -61,14 +55,6 @@ struct Withheld {
     leaves_at: Option<Time>,
 }
 
-/// Followers that get the last backlog with the next one.
-#[derive(Clone, Copy, Debug)]
-struct PassedOver {
-    followers: ReplicaSet,
-    /// They may be sent the slots up to this one.
-    released: Slot,
-}
-
 /// When what is withheld has to leave.
 #[derive(Clone, Copy, Debug)]
 pub struct ReleaseTime {
@@ -76,6 +62,8 @@ pub struct ReleaseTime {
     pub due: Time,
     /// There has to be a turn by this time. A deadline before the kernel's next tick would make each sleep set a hardware timer twice.
     pub deadline: Time,
+    /// It leaves because a value takes too long, or because no new one comes.
+    pub is_timeout: bool,
 }
 
 impl Thrift {
@@ -85,13 +73,10 @@ impl Thrift {
         let interval_ns = timers.thrift_ns.min(timers.heartbeat_ns / 2);
         (interval_ns > 0).then_some(Thrift {
             interval_ns,
-            may_pass_over: 4 * interval_ns <= timers.heartbeat_ns,
             head_start_max_ns: timers.gather_ns,
             prompt: None,
-            others: ReplicaSet::EMPTY,
             released: Slot::ZERO,
             released_at: now,
-            passed_over: None,
             withheld: None,
             usual_ns: 0,
             usual_bytes: 0,
@@ -102,19 +87,16 @@ impl Thrift {
 
     /// Whether `peer` may be sent `slot` now.
     pub fn allows(&self, peer: ReplicaId, slot: Slot) -> bool {
-        let passed_over = self.passed_over.filter(|it| it.followers.contains(peer));
-        let released = passed_over.map_or(self.released, |it| it.released);
-        slot <= released || self.prompt.is_none_or(|prompt| prompt.contains(peer))
+        slot <= self.released || self.prompt.is_none_or(|prompt| prompt.contains(peer))
     }
 
-    /// What was withheld leaves with a new value if it is time, or after that value's head start. So those who get it compete for that value, and
-    /// one that is faster in spite of its backlog takes the place of a slower one. A value that follows a pause waits for no further one.
+    /// What was withheld leaves with a new value if it is time, or after that value's head start. So all followers compete for it, and one that is
+    /// faster in spite of its backlog takes the place of a slower one. A value that follows a pause waits for no further one.
     pub fn on_proposed(&mut self, now: Time, slot: Slot, bytes: usize) {
         let earlier_bytes = self.withheld.map_or(0, |withheld| withheld.bytes);
         let bytes = earlier_bytes + bytes;
         let is_time = now.since(self.released_at) >= self.interval_ns;
         let is_complete = is_time || bytes >= self.backlog_bytes_max;
-        let follows_pause = is_time && self.withheld.is_none();
         let planned = self.withheld.and_then(|withheld| withheld.leaves_at);
         let leaves_at = is_complete.then(|| now.plus(self.head_start_ns(earlier_bytes)));
         let leaves_at = earliest(&[planned, leaves_at]);
@@ -123,30 +105,8 @@ impl Thrift {
             bytes,
             leaves_at,
         });
-        if self.prompt.is_none() || follows_pause {
+        if self.prompt.is_none() || leaves_at.is_some_and(|at| at <= now) {
             self.release(now);
-        } else {
-            self.release_backlog(now);
-        }
-    }
-
-    /// Lets a complete backlog leave if its time has come. Nobody is passed over twice in a row, nor if the backlog is long as it is.
-    pub fn release_backlog(&mut self, now: Time) {
-        let is_due = |it: &Withheld| it.leaves_at.is_some_and(|at| at <= now);
-        let Some(Withheld { bytes, .. }) = self.withheld.filter(is_due) else {
-            return;
-        };
-        let last = self.passed_over.map(|it| it.followers).unwrap_or_default();
-        let candidates = self.others.iter().filter(|peer| !last.contains(*peer));
-        let next = PassedOver {
-            followers: candidates.take(self.others.len() / 2).collect(),
-            released: self.released,
-        };
-        self.release(now);
-        let fits =
-            2 * bytes <= BACKLOG_BYTES_MAX && bytes + self.backlog_bytes_max <= self.room_bytes;
-        if self.may_pass_over && fits && !next.followers.is_empty() {
-            self.passed_over = Some(next);
         }
     }
 
@@ -168,12 +128,10 @@ impl Thrift {
         self.backlog_bytes_max = bytes.min(self.room_bytes);
     }
 
-    /// A value was chosen after `took_ns`, when the followers in `voters` had accepted it, and the `others` had not. Where values
-    /// take longer than the interval, too few of them would be sent together.
-    pub fn on_chosen(&mut self, now: Time, took_ns: u64, voters: ReplicaSet, others: ReplicaSet) {
+    /// A value was chosen after `took_ns`, when the followers in `voters` had accepted it; `None` if all had. Where values take longer
+    /// than the interval, too few of them would be sent together.
+    pub fn on_chosen(&mut self, now: Time, took_ns: u64, voters: Option<ReplicaSet>) {
         self.usual_ns = smoothed(self.usual_ns, took_ns);
-        self.others = others;
-        let voters = (!others.is_empty()).then_some(voters);
         self.prompt = voters.filter(|_| self.usual_ns < self.interval_ns);
         if self.prompt.is_none() {
             self.release(now);
@@ -187,32 +145,27 @@ impl Thrift {
 
     /// Everybody may be sent everything that has been proposed.
     pub fn release(&mut self, now: Time) {
-        self.passed_over = None;
         if let Some(withheld) = self.withheld.take() {
             (self.released, self.released_at) = (withheld.through, now);
             self.usual_bytes = smoothed(self.usual_bytes, withheld.bytes as u64);
         }
     }
 
-    /// When to [`Thrift::release_backlog`], or after a timeout to [`Thrift::release`], if anything is withheld. `open` has the slots that are not
-    /// chosen yet in their order, each with the time of its proposal.
+    /// When to [`Thrift::release`], if anything is withheld. `open` has the slots that are not chosen yet in their order, each with the
+    /// time of its proposal.
     pub fn release_time(
         &self,
         mut open: impl Iterator<Item = (Slot, Time)>,
     ) -> Option<ReleaseTime> {
-        let released = match self.passed_over {
-            Some(passed_over) => passed_over.released,
-            None => self.withheld.and(Some(self.released))?,
-        };
-        let planned = self.withheld.and_then(|withheld| withheld.leaves_at);
-        let planned = planned.unwrap_or(Time(u64::MAX));
+        let planned = self.withheld?.leaves_at.unwrap_or(Time(u64::MAX));
         let latest = self.released_at.plus(2 * self.interval_ns);
-        let oldest = open.find(|(slot, _)| *slot > released);
+        let oldest = open.find(|(slot, _)| *slot > self.released);
         let after = |ns| oldest.map_or(latest, |(_, at)| at.plus(ns).min(latest));
         let overdue_ns = OVERDUE_TIMES * self.usual_ns;
         Some(ReleaseTime {
             due: after(overdue_ns).min(planned),
             deadline: after(overdue_ns.max(self.interval_ns)).min(planned),
+            is_timeout: after(overdue_ns) < planned,
         })
     }
 }

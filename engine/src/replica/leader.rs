@@ -286,8 +286,9 @@ impl Replica {
         // Those who wait until every replica holds their commands, or for a successor, would wait for what is withheld.
         let needs_all =
             leader.held.is_wanted(self.slots.commit_index()) || leader.handover.is_some();
-        self.counters.thrift_timeouts += u64::from(leader.release_due(now));
-        if needs_all {
+        let due = leader.release_time().filter(|time| time.due <= now);
+        self.counters.thrift_timeouts += u64::from(due.is_some_and(|time| time.is_timeout));
+        if needs_all || due.is_some() {
             leader.release(now);
         }
         while let Some((to, slot)) = leader.next_for(&self.config, &self.slots) {

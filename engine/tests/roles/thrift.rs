@@ -163,8 +163,15 @@ impl Heavy {
 
     /// The slots that the other follower is sent at once.
     fn propose(&mut self) -> Vec<u64> {
+        const BYTES: u32 = 100 << 10;
+        let commands = [&BYTES.to_le_bytes()[..], &[0; BYTES as usize]].concat();
+        let long = Request {
+            count: 1,
+            commands: commands.into(),
+            ..request(0)
+        };
         self.slot += 1;
-        of_other(values(self.one.step(long_request(100 << 10))))
+        of_other(values(self.one.step(Input::Entry(long.into()))))
     }
 
     /// Goes on until the other follower gets values. Returns their number, and how many µs after the last proposal they left.
@@ -183,16 +190,6 @@ impl Heavy {
         }
         panic!("the other follower gets nothing");
     }
-}
-
-fn long_request(bytes: u32) -> Input {
-    let commands = [&bytes.to_le_bytes()[..], &vec![0; bytes as usize]].concat();
-    let long = Request {
-        count: 1,
-        commands: commands.into(),
-        ..request(0)
-    };
-    Input::Entry(long.into())
 }
 
 fn of_other(values: Vec<(u8, u64)>) -> Vec<u64> {
@@ -277,106 +274,4 @@ fn after_a_change_of_voters_the_next_value_goes_to_all_of_them() {
     let (mut one, own) = thrifty(500);
     one.step(Input::Change(VoterChange::Remove(ReplicaId(2))));
     assert_eq!(accept(&mut one, 1_000, (2, own), 3), [(3, 3), (3, 4)]);
-}
-
-/// A leader of five, for which replicas 2 and 3 accept each value after 0.5 ms. Slot 2 was proposed at 0.
-struct Five {
-    one: One,
-    own: Ballot,
-    slot: u64,
-}
-
-impl Five {
-    fn of(mut config: Config) -> Five {
-        config.timers.thrift_ns = 4 * MS;
-        let mut one = One::new(config);
-        let own = one.stand();
-        for follower in 2..=5 {
-            one.receive(follower, promise(own, 0, &[]));
-        }
-        for follower in 2..=5 {
-            one.receive(follower, accepted(own, 1));
-        }
-        let mut five = Five { one, own, slot: 1 };
-        assert_eq!(five.choose(0), [(4, 2), (5, 2)]);
-        five
-    }
-
-    /// What replicas 4 and 5 get with a new value.
-    fn propose(&mut self, at_us: u64) -> Vec<(u8, u64)> {
-        self.slot += 1;
-        let mut sent = propose(&mut self.one, at_us);
-        sent.retain(|(to, _)| *to > 3);
-        sent.sort_unstable();
-        sent
-    }
-
-    fn choose(&mut self, at_us: u64) -> Vec<(u8, u64)> {
-        let sent = self.propose(at_us);
-        for follower in [2, 3] {
-            accept(&mut self.one, at_us + 500, (follower, self.own), self.slot);
-        }
-        sent
-    }
-
-    /// After replica 5 has got slots 3 and 4 at 4 ms. The last one is not chosen yet.
-    fn with_one_passed_over() -> Five {
-        let mut five = Five::of(config(5));
-        assert_eq!(five.choose(2_000), []);
-        assert_eq!(five.propose(4_000), [(5, 3), (5, 4)]);
-        five
-    }
-}
-
-#[test]
-fn halves_of_the_other_followers_get_their_backlogs_alternately() {
-    let mut five = Five::of(config(5));
-    for (nth, follower, slots) in [(0, 5, 3..=4), (1, 4, 3..=6), (2, 5, 5..=8), (3, 4, 7..=10)] {
-        assert_eq!(five.choose(nth * 4_000 + 2_000), []);
-        let backlog: Vec<_> = slots.map(|slot| (follower, slot)).collect();
-        assert_eq!(five.choose(nth * 4_000 + 4_000), backlog);
-    }
-    assert_eq!(five.one.count(metrics::THRIFT_TIMEOUTS), 0);
-}
-
-#[test]
-fn a_follower_that_was_passed_over_gets_the_last_values_too() {
-    let mut five = Five::with_one_passed_over();
-    for follower in [2, 3] {
-        accept(&mut five.one, 4_500, (follower, five.own), 4);
-    }
-    assert_eq!(wait(&mut five.one), (12_000, vec![(4, 3), (4, 4)]));
-}
-
-#[test]
-fn an_overdue_value_goes_to_a_follower_that_was_passed_over() {
-    let mut five = Five::with_one_passed_over();
-    five.one.now = 5_000 * US;
-    assert_eq!(values(five.one.tick()), [(4, 3), (4, 4)]);
-    assert_eq!(five.one.count(metrics::THRIFT_TIMEOUTS), 1);
-}
-
-#[test]
-fn nobody_is_passed_over_after_a_pause() {
-    assert_eq!(Five::of(config(5)).choose(4_000), [(4, 3), (5, 3)]);
-}
-
-#[test]
-fn nobody_is_passed_over_who_would_then_have_to_fetch_values() {
-    let (mut short_heartbeat, mut small_cache) = (config(5), config(5));
-    short_heartbeat.timers.heartbeat_ns = 15 * MS;
-    small_cache.limits.cache_bytes_max = 512 << 10;
-    for config in [short_heartbeat, small_cache] {
-        let mut five = Five::of(config);
-        assert_eq!(five.choose(2_000), []);
-        assert_eq!(five.choose(4_000), [(4, 3), (4, 4), (5, 3), (5, 4)]);
-    }
-}
-
-#[test]
-fn nobody_is_passed_over_for_a_backlog_that_is_long_as_it_is() {
-    for (kib, followers) in [(300, 3), (600, 4)] {
-        let sent = values(Five::of(config(5)).one.step(long_request(kib << 10)));
-        assert_eq!(sent.len(), followers, "with {kib} KiB: {sent:?}");
-    }
 }

@@ -69,28 +69,6 @@ pub const BUGS: &[Bug] = &[
         &[edit(THRIFT, "earliest(&[«planned», leaves_at])", "None")],
     ),
     Bug::tested(
-        "a follower is passed over again and again",
-        "the halves don't alternate, so one of them always lacks the last backlog",
-        (
-            "synod-engine",
-            "halves_of_the_other_followers_get_their_backlogs_alternately",
-        ),
-        &[edit(THRIFT, "|peer| «!last.contains(*peer)»", "true")],
-    ),
-    Bug::tested(
-        "a follower that was passed over is forgotten",
-        "only a new backlog has a deadline, so it never gets the last one",
-        (
-            "synod-engine",
-            "a_follower_that_was_passed_over_gets_the_last_values_too",
-        ),
-        &[edit(
-            THRIFT,
-            "Some(passed_over) => «passed_over.released»,",
-            "self.withheld.and(Some(passed_over.released))?",
-        )],
-    ),
-    Bug::tested(
         "a light load waits for more",
         "any missing byte is waited for",
         ("synod-engine", "a_light_load_never_waits"),
