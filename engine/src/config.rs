@@ -61,6 +61,8 @@ pub struct Timers {
     /// While values keep coming, followers that no quorum needs get them only this often; see [`crate::paxos::thrift`]. Zero:
     /// every follower gets every value at once.
     pub thrift_ns: u64,
+    /// If there is only one such follower, it gets a [relay](crate::paxos::relay) only after the leader's packets have queued for this long.
+    pub relay_queue_ns: u64,
     /// Whether and how long a leader answers queries without asking the others.
     pub lease: LeaseTerms,
 }
@@ -121,6 +123,9 @@ pub struct Limits {
     pub peer_bytes_max: usize,
     /// A candidate with fewer bytes of open values does without [references](crate::paxos::references).
     pub reference_bytes_min: usize,
+    /// From this rate of values on, followers that no quorum needs get them from [relays](crate::paxos::relay). Zero: never.
+    /// Nor do they without [`Timers::thrift_ns`].
+    pub relay_bytes_per_s_min: u64,
     /// Bytes of records waiting for this replica's disk before it accepts no more values. A peer at half of its limit
     /// gets no more values until it has caught up.
     pub unsynced_bytes_max: usize,
@@ -312,6 +317,7 @@ impl Default for Timers {
             linger_ns: 0,
             // Several slots pass in this time on a local network, and none between regions.
             thrift_ns: 4 * MS,
+            relay_queue_ns: MS,
             lease: LeaseTerms::default(),
         }
     }
@@ -327,6 +333,8 @@ impl Default for Limits {
             // With one batch more, that fits into the queue of a link and into what may wait for a disk.
             peer_bytes_max: 12 * MIB,
             reference_bytes_min: KIB,
+            // A gigabit carries twice as much to each of eight followers.
+            relay_bytes_per_s_min: 8_000_000,
             unsynced_bytes_max: UNSYNCED_BYTES_MAX,
             batch_bytes_max: MIB,
             request_bytes_max: 512 * KIB,

@@ -1,8 +1,10 @@
 //! The messages between replicas, and the records of the WAL.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
-use crate::ids::{Ballot, Incarnation, ReplicaSet, Slot};
+use crate::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot};
 
 /// The encoded entries of one slot (see [`crate::batch`]). An empty value is a no-op.
 pub type Value = Bytes;
@@ -76,6 +78,10 @@ pub enum Message {
     Holdings(Holdings),
     /// The leader proposes a value that the acceptor has.
     AcceptByReference(AcceptByReference),
+    /// The leader asks a follower to pass chosen values on to another one.
+    Relay(Relay),
+    /// A follower passes one of them on.
+    Relayed(Accept),
 }
 
 /// Phase 1a, once per leader, over every slot above `commit_index`.
@@ -196,6 +202,28 @@ pub struct AcceptByReference {
     pub commit_index: Slot,
     /// The value is the one that this earlier ballot has proposed in the slot.
     pub accepted_at: Ballot,
+}
+
+/// Asks a follower to send Accepts in the leader's place; see [`crate::paxos::relay`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Relay {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The follower that is to get them.
+    pub to: ReplicaId,
+    /// It may still lack this slot, so the values from here on are to stay in memory.
+    pub kept_from: Slot,
+    /// The first slot to send.
+    pub from: Slot,
+    /// How many slots to send, which may be none yet. All of them are chosen.
+    pub count: u32,
+}
+
+impl Relay {
+    /// The numbers of the slots to send.
+    pub fn slots(&self) -> Range<u64> {
+        self.from.0..self.from.0 + u64::from(self.count)
+    }
 }
 
 /// Phase 2b: a cumulative acknowledgement. Every slot up to `through` is durable here, either accepted at `ballot` or

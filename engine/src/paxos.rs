@@ -28,6 +28,7 @@ pub mod question_pace;
 pub mod read_index;
 mod recent_answers;
 pub mod references;
+pub mod relay;
 pub mod repair;
 pub mod retention;
 pub mod round_trips;

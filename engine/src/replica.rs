@@ -15,6 +15,7 @@ mod newcomer;
 mod read_index;
 mod readmission;
 mod references;
+mod relay;
 mod repair;
 mod replay;
 mod retransmission;
@@ -46,6 +47,7 @@ use crate::paxos::optional_downloads::OptionalDownloads;
 use crate::paxos::persist::Persist;
 use crate::paxos::preference::Preference;
 use crate::paxos::read_index::ReadQuestions;
+use crate::paxos::relay::Relaying;
 use crate::paxos::repair::Repair;
 use crate::paxos::retention::Retention;
 use crate::paxos::slots::Slots;
@@ -78,6 +80,7 @@ pub struct Replica {
     acceptor: Acceptor,
     /// What the last candidate has said that it holds.
     holdings: Option<Holdings>,
+    relaying: Option<Relaying>,
     slots: Slots,
     peer_commit_indexes: PeerCommitIndexes,
     learner: Learner,
@@ -242,6 +245,7 @@ impl Replica {
         self.send_heartbeat(now, out);
         self.announce_leader(out);
         self.retain(now, out);
+        self.relay(out);
         out.snapshot_due = self.snapshot_due();
         self.evict(now);
         self.check();
@@ -262,7 +266,7 @@ impl Replica {
             Role::Follower => or(self.catch_up_deadline()),
             Role::Candidate(candidate) => or(Some(candidate.deadline(timers))),
             Role::Leader(leader) => {
-                or(leader.release_time().map(|time| time.deadline));
+                or(leader.backlog_deadline(self.slots.commit_index(), &self.config));
                 or(leader.gathering.deadline());
                 or(leader.linger.deadline());
                 or(leader.throttle.deadline());
@@ -376,6 +380,8 @@ impl Replica {
             Message::Promise(promise) => self.on_promise(now, from, promise, out),
             Message::Reject(reject) => self.on_reject(now, reject),
             Message::Accept(accept) => self.on_accept(now, from, accept, out),
+            Message::Relay(relay) => self.on_relay(now, relay, out),
+            Message::Relayed(accept) => self.on_relayed(now, from, accept, out),
             Message::Accepted(accepted) => self.on_accepted(now, from, accepted, out),
             Message::Heartbeat(heartbeat) => self.on_heartbeat(now, from, heartbeat, out),
             Message::Known(known) => self.on_known(from, known),

@@ -16,14 +16,22 @@ pub const PROTOCOL_VERSION: u16 = SPOKEN[0].version.0;
 pub const PROTOCOL_VERSION_MIN: u16 = SPOKEN[SPOKEN.len() - 1].version.0;
 
 /// The newest first.
-const SPOKEN: [Spoken; 4] = [
+const SPOKEN: [Spoken; 5] = [
+    // Followers pass values on.
+    Spoken {
+        version: Version(21),
+        replica: b"synod-replica/21",
+        client: b"synod-client/21",
+        peer_kind_max: u8::MAX,
+        client_kind_max: u8::MAX,
+    },
     // Values by reference.
     Spoken {
         version: Version(20),
         replica: b"synod-replica/20",
         client: b"synod-client/20",
-        peer_kind_max: u8::MAX,
-        client_kind_max: u8::MAX,
+        peer_kind_max: 23,
+        client_kind_max: 10,
     },
     // Acceptors say what they are missing.
     Spoken {
@@ -51,7 +59,7 @@ const SPOKEN: [Spoken; 4] = [
 ];
 
 const _: () = assert!(
-    peer::KIND_MAX == 23 && client::CLIENT_KIND_MAX == 10,
+    peer::KIND_MAX == 25 && client::CLIENT_KIND_MAX == 10,
     "a new kind of message needs a new version, and the one before gets these numbers"
 );
 

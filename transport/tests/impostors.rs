@@ -17,8 +17,8 @@ use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
 use synod_transport::metrics;
 use synod_transport::{Limits, PROTOCOL_VERSION, replica_name};
 
-const CLIENT: &[u8] = b"synod-client/20";
-const REPLICA: &[u8] = b"synod-replica/20";
+const CLIENT: &[u8] = b"synod-client/21";
+const REPLICA: &[u8] = b"synod-replica/21";
 /// Code of a close because of the Hello, of one because of the certificate, and because of bytes that are none of the protocol.
 const HELLO: u64 = 1;
 const CERTIFICATE: u64 = 2;

@@ -117,6 +117,10 @@ crate::define_metrics! {
     GATHER_TIMEOUTS: Counter, Times;
     /// Times that withheld values were sent on their own, because one was overdue or no other one followed.
     THRIFT_TIMEOUTS: Counter, Times;
+    /// Chosen values that this follower has passed on to another one, so that the leader need not send them.
+    VALUES_RELAYED: Counter, Slots;
+    /// Times that this leader went back to sending values itself, because a follower did not get them from its relay in time.
+    ROUTES_FAILED: Counter, Times;
     /// Times that this leader slowed down for a replica that had been away and did not catch up.
     THROTTLES: Counter, Times;
     /// The id of the replica for which it has slowed down at present, or 0.

@@ -1,9 +1,12 @@
 //! Phase 2 on the leader's side: the window, what was sent to each peer, and what a quorum has acknowledged.
 
+mod backlogs;
 mod lag;
 mod patience;
 mod peer;
+mod pressure;
 mod ramp;
+mod routes;
 mod slowdown;
 mod streams;
 
@@ -24,10 +27,11 @@ use crate::paxos::references::References;
 use crate::paxos::round_trips::RoundTrips;
 use crate::paxos::silence::Silence;
 use crate::paxos::slot_rate::SlotRate;
-use crate::paxos::thrift::{ReleaseTime, Thrift};
+use crate::paxos::thrift::Thrift;
 use crate::paxos::throttle::Throttle;
 use crate::quorum::Tally;
 use peer::Peer;
+use routes::Routes;
 use slowdown::Slowdown;
 
 /// A batch has at most this part of what may be in flight, so that several are, and each arrives soon.
@@ -58,6 +62,7 @@ pub struct Leader {
     flow: Flow,
     pub slowdown: Slowdown,
     thrift: Option<Thrift>,
+    pub routes: Routes,
     /// The time since something was last chosen, a replica that is needed came closer, or this leadership began.
     silence: Silence,
     pub slot_rate: SlotRate,
@@ -105,6 +110,7 @@ impl Leader {
             flow: Flow::default(),
             slowdown: Slowdown::new(now),
             thrift: Thrift::new(config, now),
+            routes: Routes::default(),
             silence: Silence::since(now),
             slot_rate: SlotRate::new(now, next.previous()),
             gathering: Gathering::new(&config.timers),
@@ -252,6 +258,8 @@ impl Leader {
         if let Some(thrift) = &mut self.thrift {
             thrift.on_new_voters();
         }
+        self.end_routes(now);
+        self.routes.voters = ReplicaSet::EMPTY;
     }
 
     pub fn follow_round_trips(&mut self, now: Time, round_trips: &RoundTrips, config: &Config) {
@@ -270,6 +278,7 @@ impl Leader {
             .filter_map(|peer| round_trips.queue_ns(peer.replica));
         if let (Some(thrift), Some(queue_ns)) = (&mut self.thrift, queues.max()) {
             thrift.follow_queue(queue_ns);
+            self.routes.pressure.queue_ns = queue_ns;
         }
         streams.sort_by_key(|peer| peer.round_trip_ns);
         let needed = streams.len().min(usize::from(config.quorums.accept) - 1);
@@ -344,6 +353,7 @@ impl Leader {
         if let Some(thrift) = &mut self.thrift {
             thrift.on_proposed(now, slot, bytes);
         }
+        self.plan_routes(now, slot, bytes, config);
         let mut to = ReplicaSet::EMPTY;
         for peer in &mut self.peers {
             if has_holder || peer.is_withheld(self.thrift.as_ref()) {
@@ -393,14 +403,15 @@ impl Leader {
     pub fn on_chosen(&mut self, now: Time, commit_index: Slot) -> Option<u64> {
         self.silence = Silence::since(now);
         self.change.take_if(|slot| *slot <= commit_index);
-        let mut took_ns = None;
+        let (mut took_ns, routed) = (None, self.routed());
+        let direct = self.peers.len() - routed.len();
         while let Some(front) = self.in_flight.front().copied() {
             if front.slot > commit_index {
                 break;
             }
             self.in_flight.pop_front();
             self.in_flight_bytes -= front.bytes;
-            self.slowdown.chosen_bytes += front.bytes as u64;
+            (self.slowdown).on_chosen(front.bytes, routed.len(), self.peers.len());
             let latency_ns = now.since(front.proposed_at);
             self.flow.delivered(now, front.bytes, latency_ns);
             let shortest_ns = self.flow.shortest_latency_ns();
@@ -413,24 +424,11 @@ impl Leader {
             let peers = self.peers.iter().map(|peer| peer.replica);
             let voters = peers.filter(|peer| self.tally.through(*peer) >= commit_index);
             let voters: ReplicaSet = voters.collect();
-            let are_some = voters.len() < self.peers.len();
+            self.routes.voters = voters;
+            let are_some = voters.iter().filter(|it| !routed.contains(*it)).count() < direct;
             thrift.on_chosen(now, took_ns, are_some.then_some(voters));
         }
         Some(took_ns)
-    }
-
-    /// When values have to be released that are withheld from some peers, if any are.
-    pub fn release_time(&self) -> Option<ReleaseTime> {
-        let open = self.in_flight.iter();
-        let thrift = self.thrift.as_ref()?;
-        thrift.release_time(open.map(|open| (open.slot, open.proposed_at)))
-    }
-
-    /// Every peer may be sent everything that has been proposed.
-    pub fn release(&mut self, now: Time) {
-        if let Some(thrift) = &mut self.thrift {
-            thrift.release(now);
-        }
     }
 
     fn peer_mut(&mut self, replica: ReplicaId) -> Option<&mut Peer> {

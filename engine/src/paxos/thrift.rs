@@ -95,8 +95,7 @@ impl Thrift {
     pub fn on_proposed(&mut self, now: Time, slot: Slot, bytes: usize) {
         let earlier_bytes = self.withheld.map_or(0, |withheld| withheld.bytes);
         let bytes = earlier_bytes + bytes;
-        let is_time = now.since(self.released_at) >= self.interval_ns;
-        let is_complete = is_time || bytes >= self.backlog_bytes_max;
+        let is_complete = self.is_complete(now.since(self.released_at), bytes);
         let planned = self.withheld.and_then(|withheld| withheld.leaves_at);
         let leaves_at = is_complete.then(|| now.plus(self.head_start_ns(earlier_bytes)));
         let leaves_at = earliest(&[planned, leaves_at]);
@@ -108,6 +107,23 @@ impl Thrift {
         if self.prompt.is_none() || leaves_at.is_some_and(|at| at <= now) {
             self.release(now);
         }
+    }
+
+    /// Whether a backlog of this age and length leaves with the next value.
+    pub fn is_complete(&self, age_ns: u64, bytes: usize) -> bool {
+        age_ns >= self.interval_ns || bytes >= self.backlog_bytes_max
+    }
+
+    pub fn interval_ns(&self) -> u64 {
+        self.interval_ns
+    }
+
+    pub fn usual_ns(&self) -> u64 {
+        self.usual_ns
+    }
+
+    pub fn overdue_ns(&self) -> u64 {
+        OVERDUE_TIMES * self.usual_ns
     }
 
     /// How long a backlog waits if it has so many bytes before the new value. To seal a long one keeps the leader's core from the kernel, which
@@ -147,8 +163,15 @@ impl Thrift {
     pub fn release(&mut self, now: Time) {
         if let Some(withheld) = self.withheld.take() {
             (self.released, self.released_at) = (withheld.through, now);
-            self.usual_bytes = smoothed(self.usual_bytes, withheld.bytes as u64);
+            if self.prompt.is_some() {
+                self.note_backlog(withheld.bytes);
+            }
         }
+    }
+
+    /// One of this length has left, from the leader or from a relay.
+    pub fn note_backlog(&mut self, bytes: usize) {
+        self.usual_bytes = smoothed(self.usual_bytes, bytes as u64);
     }
 
     /// When to [`Thrift::release`], if anything is withheld. `open` has the slots that are not chosen yet in their order, each with the
@@ -161,7 +184,7 @@ impl Thrift {
         let latest = self.released_at.plus(2 * self.interval_ns);
         let oldest = open.find(|(slot, _)| *slot > self.released);
         let after = |ns| oldest.map_or(latest, |(_, at)| at.plus(ns).min(latest));
-        let overdue_ns = OVERDUE_TIMES * self.usual_ns;
+        let overdue_ns = self.overdue_ns();
         Some(ReleaseTime {
             due: after(overdue_ns).min(planned),
             deadline: after(overdue_ns.max(self.interval_ns)).min(planned),

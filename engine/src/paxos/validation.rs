@@ -13,8 +13,8 @@ use crate::ids::{Ballot, REPLICAS_MAX, ReplicaId, Slot};
 use crate::message::{
     Accept, AcceptByReference, Accepted, CHOSEN_SLOTS_MAX, Chosen, Confirmation, Confirmed, Fetch,
     FetchSnapshot, Heartbeat, HeartbeatRole, Held, Holdings, Known, Message, PROMISE_SLOTS_MAX,
-    Prefix, Prepare, Promise, ReadIndex, Reject, SNAPSHOT_PART_BYTES_MAX, SnapshotPart, TakeOver,
-    Value,
+    Prefix, Prepare, Promise, ReadIndex, Reject, Relay, SNAPSHOT_PART_BYTES_MAX, SnapshotPart,
+    TakeOver, Value,
 };
 use crate::metrics::{self, Metric, Report};
 
@@ -73,6 +73,8 @@ impl Validator {
     pub fn admit(&self, from: ReplicaId, message: &Message) -> Result<(), Violation> {
         match message {
             Message::Accept(accept) => self.accept(from, accept),
+            Message::Relay(relay) => self.relay(from, *relay),
+            Message::Relayed(accept) => self.relayed(from, accept),
             Message::Accepted(Accepted {
                 ballot,
                 through,
@@ -135,6 +137,24 @@ impl Validator {
         real_slot(accept.slot)?;
         slot(accept.commit_index)?;
         self.value(&accept.value)
+    }
+
+    fn relay(&self, from: ReplicaId, relay: Relay) -> Result<(), Violation> {
+        self.ballot_of(from, relay.ballot)?;
+        if !(1..=REPLICAS_MAX).contains(&relay.to.0) || [from, self.own].contains(&relay.to) {
+            return Err(Violation::Ballot);
+        }
+        real_slot(relay.kept_from)?;
+        real_slot(relay.from)?;
+        slot(Slot(relay.slots().end))
+    }
+
+    /// This one speaks in the name of a third replica.
+    fn relayed(&self, from: ReplicaId, accept: &Accept) -> Result<(), Violation> {
+        if [from, self.own].contains(&accept.ballot.replica) {
+            return Err(Violation::Ballot);
+        }
+        self.accept(accept.ballot.replica, accept)
     }
 
     fn reference(&self, from: ReplicaId, reference: AcceptByReference) -> Result<(), Violation> {

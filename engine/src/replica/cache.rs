@@ -28,7 +28,9 @@ impl Replica {
         let bytes_max = match &self.role {
             // What a candidate learns after its Prepare is not fetched by the others, so it has to stream that.
             Role::Leader(_) | Role::Candidate(_) => self.config.limits.cache_bytes_max,
-            Role::Follower => known.follower_bytes_max(now, peers, &self.config),
+            Role::Follower => {
+                (known.follower_bytes_max(now, peers, &self.config)).max(self.relay_bytes(now))
+            }
         };
         self.slots
             .evict(bytes_max, slots_max, self.persist.durable());

@@ -35,6 +35,8 @@ pub(super) struct Counters {
     pub(super) references_unknown: u64,
     pub(super) gather_timeouts: u64,
     pub(super) thrift_timeouts: u64,
+    pub(super) values_relayed: u64,
+    pub(super) routes_failed: u64,
     pub(super) throttles: u64,
     /// Questions whether this leader still leads, without repetitions.
     pub(super) confirmations_asked: u64,
@@ -83,10 +85,7 @@ impl Replica {
         self.report_leader_changes(report);
         report(metrics::PROPOSALS, own.proposals);
         report(metrics::NO_OPS, own.no_ops);
-        report(metrics::ACCEPTS_RESENT, own.accepts_resent);
-        report(metrics::GAPS_REPORTED, own.gaps_reported);
-        report(metrics::GATHER_TIMEOUTS, own.gather_timeouts);
-        report(metrics::THRIFT_TIMEOUTS, own.thrift_timeouts);
+        self.report_streams(report);
         report(metrics::THROTTLES, own.throttles);
         report(metrics::CONFIRMATIONS, own.confirmations_asked);
         report(metrics::READ_INDEXES, own.read_indexes_asked);
@@ -128,6 +127,16 @@ impl Replica {
         );
         self.violations.report_metrics(report);
         self.report_snapshots(report);
+    }
+
+    fn report_streams(&self, report: &mut Report<'_>) {
+        let own = &self.counters;
+        report(metrics::ACCEPTS_RESENT, own.accepts_resent);
+        report(metrics::GAPS_REPORTED, own.gaps_reported);
+        report(metrics::GATHER_TIMEOUTS, own.gather_timeouts);
+        report(metrics::THRIFT_TIMEOUTS, own.thrift_timeouts);
+        report(metrics::VALUES_RELAYED, own.values_relayed);
+        report(metrics::ROUTES_FAILED, own.routes_failed);
     }
 
     fn report_leader_changes(&self, report: &mut Report<'_>) {

@@ -139,7 +139,7 @@ impl Replica {
         if verdict == AcceptVerdict::Reject {
             return self.reject(from, out);
         }
-        if !own {
+        if !own && from == ballot.replica {
             self.step_down_below(now, ballot);
             self.election.on_leader(now, ballot, &self.config);
         }

@@ -286,11 +286,12 @@ impl Replica {
         // Those who wait until every replica holds their commands, or for a successor, would wait for what is withheld.
         let needs_all =
             leader.held.is_wanted(self.slots.commit_index()) || leader.handover.is_some();
-        let due = leader.release_time().filter(|time| time.due <= now);
-        self.counters.thrift_timeouts += u64::from(due.is_some_and(|time| time.is_timeout));
-        if needs_all || due.is_some() {
-            leader.release(now);
+        if needs_all {
+            leader.release(now, self.config.voters, &self.config);
         }
+        let is_timeout = leader.release_due(now, &self.slots, &self.config, out);
+        self.counters.thrift_timeouts += u64::from(is_timeout);
+        self.counters.routes_failed += std::mem::take(&mut leader.routes.failures);
         while let Some((to, slot)) = leader.next_for(&self.config, &self.slots) {
             let entry = self
                 .slots

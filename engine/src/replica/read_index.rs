@@ -1,6 +1,6 @@
 //! Queries that any replica answers, on the side that asks and on that of the leader ([`crate::paxos::read_index`]).
 
-use crate::ids::{ReplicaId, Time};
+use crate::ids::{ReplicaId, ReplicaSet, Time};
 use crate::message::{Message, ReadIndex, ReadQuestion};
 use crate::output::Output;
 use crate::paxos::read_index::PendingRead;
@@ -72,7 +72,7 @@ impl Replica {
             && leader.established(commit_index)
         {
             // It cannot answer before it has what is chosen.
-            leader.release(now);
+            leader.release(now, ReplicaSet::one(from), &self.config);
             let read = PendingRead {
                 from,
                 question,

@@ -238,6 +238,7 @@ impl Replay {
             persist,
             tenure: Tenure::default(),
             holdings: None,
+            relaying: None,
             preference: Preference::default(),
             read_questions: ReadQuestions::default(),
             leases: Leases::new(now),

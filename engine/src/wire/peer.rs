@@ -3,6 +3,7 @@
 //! The fields have a fixed width and the order of the struct, so that decoding takes a few loads and no allocation per
 //! field. The value of an Accept is at the end of its frame, so that one buffer serves every peer.
 
+mod accepts;
 mod lists;
 mod references;
 
@@ -10,13 +11,14 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::ids::{Ballot, Incarnation, ReplicaId, ReplicaSet, Slot};
 use crate::message::{
-    Accept, Accepted, Confirmation, Confirmed, Fetch, FetchSnapshot, Heartbeat, HeartbeatRole,
-    Held, Known, Message, Missing, Prepare, ReadIndex, ReadQuestion, Reject, SnapshotInfo,
-    SnapshotPart, StateHash, TakeOver,
+    Accepted, Confirmation, Confirmed, Fetch, FetchSnapshot, Heartbeat, HeartbeatRole, Held, Known,
+    Message, Missing, Prepare, ReadIndex, ReadQuestion, Reject, SnapshotInfo, SnapshotPart,
+    StateHash, TakeOver,
 };
 
 use super::frame::{exhausted, take_u8, take_u32, take_u64};
 use super::{DecodeError, FRAME_PREFIX_BYTES, Frame, Lane};
+use accepts::{put_accept, put_relay, take_accept, take_relay};
 use lists::{put_chosen, put_promise, take_chosen, take_promise};
 use references::{put_holdings, put_reference, take_holdings, take_prefix, take_reference};
 
@@ -46,8 +48,10 @@ const MISSING: u8 = 20;
 const HOLDINGS: u8 = 21;
 const PROMISE_BY_REFERENCE: u8 = 22;
 const ACCEPT_BY_REFERENCE: u8 = 23;
+const RELAY: u8 = 24;
+const RELAYED: u8 = 25;
 /// The last of them. New ones come after it, and need a new version of the network format.
-pub const KIND_MAX: u8 = ACCEPT_BY_REFERENCE;
+pub const KIND_MAX: u8 = RELAYED;
 
 /// The lane of a message. Values never use the control lane, so that heartbeats and acknowledgements never wait for
 /// data. A question about values follows them, so that it doesn't arrive before them.
@@ -59,7 +63,8 @@ pub fn lane(message: &Message) -> Lane {
         | Message::AcceptByReference(_)
         | Message::Promise(_)
         | Message::AskHeld(_) => Lane::Data,
-        Message::Chosen(_) | Message::SnapshotPart(_) => Lane::Bulk,
+        // If a relay becomes the leader, its own values overtake those that it has passed on.
+        Message::Chosen(_) | Message::Relayed(_) | Message::SnapshotPart(_) => Lane::Bulk,
         Message::Prepare(_)
         | Message::Holdings(_)
         | Message::Reject(_)
@@ -75,6 +80,7 @@ pub fn lane(message: &Message) -> Lane {
         | Message::ReadQuestion(_)
         | Message::ReadIndex(_)
         | Message::Missing(_)
+        | Message::Relay(_)
         | Message::Held(_) => Lane::Control,
     }
 }
@@ -101,13 +107,9 @@ fn put_message(head: &mut BytesMut, message: &Message) -> Bytes {
             head.put_u8(REJECT);
             put_ballot(head, reject.promised);
         }
-        Message::Accept(accept) => {
-            head.put_u8(ACCEPT);
-            put_ballot(head, accept.ballot);
-            head.put_u64_le(accept.slot.0);
-            head.put_u64_le(accept.commit_index.0);
-            return accept.value.clone();
-        }
+        Message::Accept(accept) => return put_accept(head, ACCEPT, accept),
+        Message::Relayed(accept) => return put_accept(head, RELAYED, accept),
+        Message::Relay(relay) => put_relay(head, *relay),
         Message::Accepted(Accepted {
             ballot,
             through,
@@ -166,12 +168,9 @@ pub fn decode(mut frame: Bytes) -> Result<Message, DecodeError> {
         REJECT => Message::Reject(Reject {
             promised: take_ballot(frame)?,
         }),
-        ACCEPT => Message::Accept(Accept {
-            ballot: take_ballot(frame)?,
-            slot: take_slot(frame)?,
-            commit_index: take_slot(frame)?,
-            value: std::mem::take(frame),
-        }),
+        ACCEPT => Message::Accept(take_accept(frame)?),
+        RELAYED => Message::Relayed(take_accept(frame)?),
+        RELAY => Message::Relay(take_relay(frame)?),
         ACCEPTED => Message::Accepted(Accepted {
             ballot: take_ballot(frame)?,
             through: take_slot(frame)?,

@@ -60,7 +60,9 @@ impl Kind {
             Message::Heartbeat(_) => Kind::Heartbeat,
             Message::Prepare(_) | Message::Holdings(_) => Kind::Prepare,
             Message::Promise(_) => Kind::Promise,
-            Message::Accept(_) | Message::AcceptByReference(_) => Kind::Accept,
+            Message::Accept(_) | Message::AcceptByReference(_) | Message::Relayed(_) => {
+                Kind::Accept
+            }
             Message::Confirm(_) => Kind::Confirm,
             Message::TakeOver(_) => Kind::TakeOver,
             Message::Accepted(_) | Message::Confirmed(_) | Message::Reject(_) => Kind::Answer,

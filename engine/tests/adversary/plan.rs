@@ -109,6 +109,7 @@ impl Plan {
         timers.election_jitter_ns = 6 * TICK_NS;
         timers.retransmit_ns = 4 * TICK_NS;
         timers.disk_stall_ns = 60 * TICK_NS;
+        timers.relay_queue_ns = 0;
         if self.subject == Subject::Leases {
             timers.lease = LeaseTerms {
                 interval_ns: dice.one_of(&[0, 8, 30, 100, 100, 100]) * TICK_NS,
@@ -118,6 +119,7 @@ impl Plan {
         }
         let limits = &mut config.limits;
         limits.window_slots_max = 4;
+        limits.relay_bytes_per_s_min = 1;
         limits.reference_bytes_min = dice.one_of(&[0, 0, usize::MAX]);
         limits.cache_bytes_max = dice.one_of(&[0, limits.cache_bytes_max]);
         limits.fetch_bytes_max = dice.one_of(&[100, limits.fetch_bytes_max]);

@@ -42,6 +42,8 @@ impl Given {
             | Message::ReadQuestion(_)
             | Message::ReadIndex(_)
             | Message::Missing(_)
+            | Message::Relay(_)
+            | Message::Relayed(_)
             | Message::AskHeld(_)
             | Message::Held(_) => {}
         }

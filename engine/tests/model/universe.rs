@@ -290,6 +290,7 @@ impl Universe {
             | Message::ReadIndex(_) => unreachable!("nobody reads here"),
             Message::TakeOver(_) => unreachable!("nobody asks a leader to hand over"),
             Message::AskHeld(_) | Message::Held(_) => unreachable!("nobody wants early answers"),
+            Message::Relay(_) | Message::Relayed(_) => unreachable!("no load is heavy here"),
         }
     }
 
@@ -358,6 +359,8 @@ impl Universe {
                 refused(heartbeat.ballot) || old && known(heartbeat.commit_index)
             }
             Message::Reject(_)
+            | Message::Relay(_)
+            | Message::Relayed(_)
             | Message::Known(_)
             | Message::Fetch(_)
             | Message::Chosen(_)

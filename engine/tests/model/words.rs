@@ -65,6 +65,8 @@ pub fn of_message(message: &Message) -> String {
         | Message::Missing(_)
         | Message::Holdings(_)
         | Message::AcceptByReference(_)
+        | Message::Relay(_)
+        | Message::Relayed(_)
         | Message::AskHeld(_)
         | Message::Held(_) => format!("{message:?}"),
         Message::Reject(reject) => format!("Reject (promised {})", reject.promised),

@@ -46,6 +46,7 @@ mod quorum;
 mod readmission;
 mod recovery;
 mod references;
+mod relays;
 mod repair;
 mod retention;
 mod retransmission;

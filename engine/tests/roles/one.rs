@@ -38,6 +38,7 @@ pub fn config(replicas: u8) -> Config {
     config.limits.log_kept_bytes = 0;
     // Every value goes to every follower at once, except in the tests of thrift.
     config.timers.thrift_ns = 0;
+    config.limits.relay_bytes_per_s_min = 0;
     config
 }
 

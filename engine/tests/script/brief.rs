@@ -3,25 +3,12 @@
 use bytes::Bytes;
 
 use synod_engine::ids::Ballot;
-use synod_engine::message::{Message, Prepare, Record};
+use synod_engine::message::{Message, Prepare, Promise, Record};
 
 pub fn brief(message: &Message) -> String {
     match message {
         Message::Prepare(prepare) => brief_prepare(prepare),
-        Message::Promise(promise) => {
-            let accepted: Vec<String> = promise
-                .accepted
-                .iter()
-                .map(|a| format!("{} at {} {}", a.slot, a.ballot, bytes(&a.value)))
-                .collect();
-            format!(
-                "Promise {} (commit {}, floor {}) [{}]",
-                promise.ballot,
-                promise.commit_index,
-                promise.trim_floor,
-                accepted.join(", ")
-            )
-        }
+        Message::Promise(promise) => brief_promise(promise),
         Message::TakeOver(m) => format!("TakeOver from {} (commit {})", m.ballot, m.commit_index),
         Message::Known(_)
         | Message::Confirm(_)
@@ -31,6 +18,8 @@ pub fn brief(message: &Message) -> String {
         | Message::AskHeld(_)
         | Message::Holdings(_)
         | Message::AcceptByReference(_)
+        | Message::Relay(_)
+        | Message::Relayed(_)
         | Message::Held(_) => format!("{message:?}"),
         Message::Reject(reject) => format!("Reject, promised {}", reject.promised),
         Message::Accept(accept) => format!(
@@ -74,6 +63,21 @@ pub fn brief(message: &Message) -> String {
             hash.slot, hash.machine, hash.sessions
         ),
     }
+}
+
+fn brief_promise(promise: &Promise) -> String {
+    let accepted: Vec<String> = promise
+        .accepted
+        .iter()
+        .map(|a| format!("{} at {} {}", a.slot, a.ballot, bytes(&a.value)))
+        .collect();
+    format!(
+        "Promise {} (commit {}, floor {}) [{}]",
+        promise.ballot,
+        promise.commit_index,
+        promise.trim_floor,
+        accepted.join(", ")
+    )
 }
 
 fn brief_prepare(prepare: &Prepare) -> String {

@@ -102,6 +102,8 @@ milestones! {
     AcceptResent "accept-resent" (ACCEPTS_RESENT): "a leader sent a value again",
     GapReported "gap-reported" (GAPS_REPORTED): "an acceptor asked its leader for values that it had missed",
     ThriftTimeout "thrift-timeout" (THRIFT_TIMEOUTS): "a leader stopped withholding values because it had waited long enough",
+    ValueRelayed "value-relayed" (VALUES_RELAYED): "a follower passed a chosen value on to another one",
+    RouteFailed "route-failed" (ROUTES_FAILED): "a leader went back to sending values itself because a relay did not deliver them",
     AcceptWithoutRoom "accept-without-room" (ACCEPTS_WITHOUT_ROOM): "a value was dropped because the disk owed too much",
     PromiseWithoutRoom "promise-without-room" (PROMISES_WITHOUT_ROOM): "a promise was not given because the disk owed too much",
     ChosenWithoutRoom "chosen-without-room" (CHOSEN_WITHOUT_ROOM): "a fetched value was dropped because the disk owed too much",

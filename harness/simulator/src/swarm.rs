@@ -453,6 +453,7 @@ fn small_limits(segment_bytes: u64) -> Limits {
         window_bytes_max: 256 * KIB,
         peer_bytes_max: 256 * KIB,
         reference_bytes_min: 100,
+        relay_bytes_per_s_min: 0,
         unsynced_bytes_max: 256 * KIB,
         batch_bytes_max: batch,
         request_bytes_max: batch,

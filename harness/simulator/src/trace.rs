@@ -69,6 +69,8 @@ pub fn message(message: &Message) -> String {
         Message::Known(m) => format!("{m:?}"),
         Message::Holdings(m) => format!("{m:?}"),
         Message::AcceptByReference(m) => format!("{m:?}"),
+        Message::Relay(m) => format!("{m:?}"),
+        Message::Relayed(m) => format!("Relayed {} slot {} {}", m.ballot, m.slot, value(&m.value)),
         Message::Confirm(m) => format!("Confirm {} #{}", m.ballot, m.number),
         Message::Confirmed(m) => {
             let confirmation = m.confirmation;

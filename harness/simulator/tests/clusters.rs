@@ -13,6 +13,7 @@ mod grey_leaders;
 mod narrow_links;
 mod preferred_leaders;
 mod regressions;
+mod relays;
 mod replicated;
 mod share;
 mod storms;

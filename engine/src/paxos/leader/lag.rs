@@ -20,6 +20,11 @@ pub struct Lag {
 }
 
 impl Lag {
+    /// For how long the peer's heartbeats have shown that it lacks a slot which was chosen before them.
+    pub fn lacked_ns(&self) -> u64 {
+        self.lacked_ns
+    }
+
     /// Takes in a heartbeat of the peer, and returns whether it had better fetch. The leader's oldest open value has waited for `waited_ns`.
     pub fn observe(
         &mut self,

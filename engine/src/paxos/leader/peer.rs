@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use super::lag::Lag;
 use super::patience::Patience;
 use super::ramp::Ramp;
+use super::routes::{Obstacles, Route};
 use crate::config::Config;
 use crate::flow::Flow;
 use crate::ids::{ReplicaId, Slot, Time};
@@ -37,6 +38,9 @@ pub struct Peer {
     pub round_trip_ns: u64,
     pub patience: Patience,
     pub lag: Lag,
+    /// Present while another follower passes values on to it.
+    pub route: Option<Route>,
+    pub obstacles: Obstacles,
     /// The slot that its last heartbeat reported as received, and for how long that has not changed.
     pub received: Slot,
     pub silence: Silence,
@@ -86,9 +90,16 @@ impl Peer {
             && self.unacknowledged.len() < config.peer_slots_max()
     }
 
-    /// Whether its next slot has to wait, so that it gets several at once.
+    /// Whether its next slot has to wait, so that it gets several at once, or gets it from a relay.
     pub fn is_withheld(&self, thrift: Option<&Thrift>) -> bool {
-        thrift.is_some_and(|thrift| !thrift.allows(self.replica, self.next))
+        match self.route {
+            Some(route) => self.next >= route.first,
+            None => thrift.is_some_and(|thrift| !thrift.allows(self.replica, self.next)),
+        }
+    }
+
+    pub fn first_unacknowledged(&self) -> Slot {
+        (self.unacknowledged.front()).map_or(self.next, |sent| sent.slot)
     }
 
     pub fn is_full(&self, config: &Config) -> bool {
@@ -144,6 +155,9 @@ impl Peer {
     }
 
     pub fn rewind(&mut self, now: Time, next: Slot) {
+        if let Some(route) = &mut self.route {
+            route.is_broken = true;
+        }
         self.next = next;
         self.stream = Stream::Flowing;
         self.unacknowledged.clear();

@@ -20,7 +20,7 @@ const FACTOR: u64 = 2;
 #[derive(Clone, Debug)]
 pub struct Slowdown {
     /// Of all values of this leader.
-    pub chosen_bytes: u64,
+    chosen_bytes: u64,
     /// The values that could have gone to all peers instead of this leader's replies, and the network's last total of those.
     displaced_bytes: u64,
     replied_bytes: Option<u64>,
@@ -46,6 +46,8 @@ struct Period {
     began: Mark,
     looks: u32,
     waits: u32,
+    /// The part of the chosen bytes that relays have carried.
+    relayed_bytes: u64,
 }
 
 /// Periods in a row in which values mostly waited.
@@ -110,6 +112,12 @@ impl Slowdown {
         }
     }
 
+    /// A value was chosen, which `routed` of the `peers` get from relays.
+    pub fn on_chosen(&mut self, bytes: usize, routed: usize, peers: usize) {
+        self.chosen_bytes += bytes as u64;
+        self.period.relayed_bytes += (bytes * routed / peers.max(1)) as u64;
+    }
+
     /// Clients have been sent `bytes` since this replica started.
     pub fn on_replied(&mut self, bytes: u64, peers: usize) {
         let before = self.replied_bytes.replace(bytes).unwrap_or(bytes);
@@ -163,7 +171,10 @@ impl Slowdown {
             episode.periods = episode.periods.saturating_add(1);
         } else {
             self.episode = None;
-            let (chosen, displaced) = self.rates_since(now, ended.began);
+            // The links have not failed if they merely cannot do without relays what they did with them.
+            let mut began = ended.began;
+            began.chosen_bytes += ended.relayed_bytes;
+            let (chosen, displaced) = self.rates_since(now, began);
             self.best_bytes_per_s = self.best_bytes_per_s.max(chosen);
             self.usual_displaced_bytes_per_s.rotate_right(1);
             self.usual_displaced_bytes_per_s[0] = displaced;
@@ -194,6 +205,22 @@ mod tests {
                 slowdown.look(now, waits).is_some()
             })
         })
+    }
+
+    #[test]
+    fn relays_that_begin_or_end_are_no_slowdown() {
+        // The bytes and the followers with a relay, first without a wait and then with one.
+        let is_noticed = |phases: [(usize, usize); 2]| {
+            let mut slowdown = Slowdown::new(Time(0));
+            (1..200).any(|look| {
+                let (bytes, routed) = phases[usize::from(look > 64)];
+                slowdown.on_chosen(bytes, routed, 2);
+                slowdown.look(Time(look * 30_000_000), look > 64).is_some()
+            })
+        };
+        assert!(!is_noticed([(1_000, 0), (900, 1)]));
+        assert!(!is_noticed([(1_000, 1), (450, 0)]));
+        assert!(is_noticed([(1_000, 1), (200, 0)]));
     }
 
     #[test]

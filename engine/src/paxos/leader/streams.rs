@@ -84,6 +84,7 @@ impl Leader {
         // The peer may have fetched chosen slots, which it never acknowledges at this ballot. Only durable slots free
         // its window, because the commit index moves in memory no matter how far behind the disk is.
         peer.acknowledged(now, heartbeat.stored);
+        peer.obstacles.heard = heartbeat.heard_from;
         peer.disk_is_behind =
             heartbeat.unsynced_bytes as usize >= config.limits.unsynced_bytes_max / 2;
         if received != peer.received {

@@ -4,7 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::message::{
-    AcceptByReference, AcceptedValue, Chosen, Granted, Holdings, Prefix, Promise, Value,
+    Accept, AcceptByReference, AcceptedValue, Chosen, Granted, Holdings, Prefix, Promise, Relay,
+    Value,
 };
 
 fn ballot() -> impl Strategy<Value = Ballot> {
@@ -123,6 +124,31 @@ fn of_references() -> impl Strategy<Value = Message> {
     prop_oneof![holdings, promise, accept]
 }
 
+fn of_accepts() -> impl Strategy<Value = Message> {
+    let accept = || {
+        (ballot(), slot(), slot(), value()).prop_map(|(ballot, slot, commit_index, value)| Accept {
+            ballot,
+            slot,
+            commit_index,
+            value,
+        })
+    };
+    let relay = (ballot(), any::<u8>(), slot(), slot(), any::<u32>());
+    prop_oneof![
+        accept().prop_map(Message::Accept),
+        accept().prop_map(Message::Relayed),
+        relay.prop_map(|(ballot, to, kept_from, from, count)| {
+            Message::Relay(Relay {
+                ballot,
+                to: ReplicaId(to),
+                kept_from,
+                from,
+                count,
+            })
+        }),
+    ]
+}
+
 fn of_candidates() -> impl Strategy<Value = Message> {
     prop_oneof![
         (ballot(), slot(), ballot()).prop_map(|(ballot, commit_index, successor_of)| {
@@ -170,14 +196,7 @@ fn message() -> impl Strategy<Value = Message> {
         of_references(),
         promise().prop_map(Message::Promise),
         ballot().prop_map(|promised| Message::Reject(Reject { promised })),
-        (ballot(), slot(), slot(), value()).prop_map(|(ballot, slot, commit_index, value)| {
-            Message::Accept(Accept {
-                ballot,
-                slot,
-                commit_index,
-                value,
-            })
-        }),
+        of_accepts(),
         (ballot(), slot(), slot()).prop_map(|(ballot, through, member_since)| {
             Message::Accepted(Accepted {
                 ballot,
@@ -251,7 +270,7 @@ proptest! {
         let wire = on_the_wire(&message).slice(4..);
         let cut = cut.index(wire.len());
         // Cutting the last field changes its content, which is not an error.
-        let open_ended = matches!(message, Message::Accept(_) | Message::SnapshotPart(_));
+        let open_ended = matches!(message, Message::Accept(_) | Message::Relayed(_) | Message::SnapshotPart(_));
         if !open_ended {
             prop_assert!(decode(wire.slice(..cut)).is_err());
         }

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 
-use synod_engine::message::{AcceptByReference, Holdings, Prefix};
+use synod_engine::message::{AcceptByReference, Holdings, Prefix, Relay};
 
 use super::*;
 
@@ -91,7 +91,7 @@ pub struct ArbitraryMessage {
 pub fn arbitrary_message() -> impl Strategy<Value = ArbitraryMessage> {
     (
         0u8..6,
-        0u8..22,
+        0u8..24,
         ballot_pick(),
         any::<bool>(),
         [number(), number(), number()],
@@ -233,6 +233,19 @@ impl ArbitraryMessage {
                 slot: first,
                 commit_index: second,
                 accepted_at: prefix.ballot,
+            }),
+            21 => Message::Relay(Relay {
+                ballot,
+                to: ReplicaId(third.0 as u8),
+                kept_from: second,
+                from: first,
+                count: second.0 as u32,
+            }),
+            22 => Message::Relayed(Accept {
+                ballot,
+                slot: first,
+                commit_index: second,
+                value,
             }),
             _ => Message::SnapshotPart(SnapshotPart {
                 snapshot,

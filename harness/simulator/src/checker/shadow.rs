@@ -289,6 +289,12 @@ impl Shadow {
                 self.check_accepted(accepted.ballot, accepted.through, agreement)
             }
             Message::Chosen(chosen) => self.check_chosen(chosen.from, &chosen.values, agreement),
+            Message::Relayed(accept) => {
+                self.check_chosen(accept.slot, std::slice::from_ref(&accept.value), agreement)
+            }
+            Message::Relay(relay) if relay.count > 0 => {
+                self.check_claim("asks a relay for", Slot(relay.slots().end - 1), agreement)
+            }
             Message::Accept(accept) if accept.ballot.replica != self.replica => {
                 let what = format!("{} proposes at {}", self.replica, accept.ballot);
                 Err(Violation::new(AGREEMENT_OF_BALLOTS, what))

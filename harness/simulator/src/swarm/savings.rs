@@ -1,4 +1,4 @@
-//! Seeds in which leaders withhold values from the followers that no quorum needs, or let batches wait for more requests
+//! Seeds in which leaders withhold values from the followers that no quorum needs or have them relayed, or let batches wait for more requests
 //! or for a peer.
 
 use crate::random::Random;
@@ -18,6 +18,8 @@ impl Plan {
             self.timers.linger_ns = random.one_of(&[0, 0, 0, MS / 4, MS]);
             self.timers.gather_ns = random.one_of(&[0, MS / 4, 2 * MS]);
             self.limits.throttle_percent = random.one_of(&[0, 50, 90]);
+            self.limits.relay_bytes_per_s_min = random.one_of(&[0, 1, 1, 100_000]);
+            self.timers.relay_queue_ns = random.one_of(&[0, 0, 0, MS]);
         }
     }
 }

@@ -1,0 +1,57 @@
+//! Whether relays are worthwhile. Where the leader has time and room for all copies, they only add a step.
+
+use crate::config::Config;
+use crate::ids::Time;
+
+/// Links count as full when packets have queued for so many heartbeats in a row, and as free when they have hardly done so for so many.
+const FULL_HEARTBEATS: u32 = 3;
+const FREE_HEARTBEATS: u32 = 8;
+/// Relays shorten the queue, so this part of it keeps them at work.
+const QUEUE_PART: u64 = 4;
+
+/// The load of a leader and the queues on its links, measured once in each heartbeat.
+#[derive(Clone, Debug, Default)]
+pub struct Pressure {
+    /// How much longer packets usually take than on idle links.
+    pub queue_ns: u64,
+    since: Time,
+    bytes: u64,
+    is_heavy: bool,
+    is_full: bool,
+    /// The measurements in a row that have contradicted `is_full`.
+    contradictions: u32,
+}
+
+impl Pressure {
+    pub fn on_proposed(&mut self, now: Time, bytes: usize, config: &Config) {
+        let elapsed_ns = now.since(self.since);
+        if elapsed_ns >= config.timers.heartbeat_ns {
+            let bytes_per_s = self.bytes.saturating_mul(1_000_000_000) / elapsed_ns;
+            self.is_heavy = (1..=bytes_per_s).contains(&config.limits.relay_bytes_per_s_min);
+            (self.since, self.bytes) = (now, 0);
+            self.look_at_queue(config.timers.relay_queue_ns);
+        }
+        self.bytes += bytes as u64;
+    }
+
+    fn look_at_queue(&mut self, full_ns: u64) {
+        let (contradicts, needed) = match self.is_full {
+            false => (self.queue_ns >= full_ns, FULL_HEARTBEATS),
+            true => (self.queue_ns < full_ns / QUEUE_PART, FREE_HEARTBEATS),
+        };
+        self.contradictions = if contradicts {
+            self.contradictions + 1
+        } else {
+            0
+        };
+        if self.contradictions >= needed {
+            (self.is_full, self.contradictions) = (!self.is_full, 0);
+        }
+    }
+
+    /// Where several followers are idle, their copies are much of the leader's work, however free its links are.
+    pub fn wants_relays(&self, config: &Config) -> bool {
+        let are_several = config.voters.len() >= usize::from(config.quorums.accept) + 2;
+        self.is_heavy && (are_several || self.is_full || config.timers.relay_queue_ns == 0)
+    }
+}

@@ -1,0 +1,145 @@
+//! The relay and the follower that it serves. Replica 2 leads.
+
+use synod_engine::ids::{Ballot, ReplicaId, Slot};
+use synod_engine::message::{Accept, HeartbeatRole, Message, Missing, Relay, Value};
+use synod_engine::metrics;
+use synod_engine::replica::Input;
+
+use crate::ballot;
+use crate::one::{One, accept, accepted, config, fetch, heartbeat, leading, prepare, to, value};
+
+fn leader() -> Ballot {
+    ballot(1, 2)
+}
+
+fn question(kept_from: u64, from: u64, count: u32) -> Message {
+    Message::Relay(Relay {
+        ballot: leader(),
+        to: ReplicaId(3),
+        kept_from: Slot(kept_from),
+        from: Slot(from),
+        count,
+    })
+}
+
+fn relayed(ballot: Ballot, slot: u64, value: Value) -> Message {
+    Message::Relayed(Accept {
+        ballot,
+        slot: Slot(slot),
+        commit_index: Slot(slot),
+        value,
+    })
+}
+
+/// It does not know that any of them is chosen.
+fn with_values(texts: &[&'static str]) -> One {
+    let mut one = One::new(config(3));
+    for (slot, text) in (1..).zip(texts) {
+        one.receive(2, accept(leader(), slot, 0, value(text)));
+    }
+    one
+}
+
+#[test]
+fn a_relay_sends_what_it_is_asked_for_and_has() {
+    let mut one = with_values(&["a", "b", "c"]);
+    assert_eq!(one.receive(2, question(2, 2, 0)), []);
+    let passed = |slot, text| to(&[3], relayed(leader(), slot, value(text)));
+    assert_eq!(one.receive(2, question(2, 2, 1)), [passed(2, "b")]);
+    assert_eq!(one.replica.commit_index(), Slot(2));
+    assert_eq!(one.receive(2, question(2, 3, 5)), [passed(3, "c")]);
+    assert_eq!(one.tick(), []);
+    assert_eq!(one.count(metrics::VALUES_RELAYED), 2);
+}
+
+#[test]
+fn a_value_of_an_earlier_leader_is_not_passed_on() {
+    let mut one = One::new(config(3));
+    one.receive(3, accept(ballot(0, 3), 1, 0, value("stale")));
+    one.at(1_000).receive(2, prepare(leader()));
+    assert_eq!(one.receive(2, question(1, 1, 1)), []);
+}
+
+#[test]
+fn questions_of_one_turn_are_answered_together_and_no_value_twice() {
+    let mut one = with_values(&["a", "b", "c"]);
+    for message in [question(1, 1, 1), question(1, 1, 1), question(1, 2, 1)] {
+        let from = ReplicaId(2);
+        one.input(Input::Message { from, message });
+    }
+    assert_eq!(one.receive(2, question(1, 3, 1)).len(), 3);
+}
+
+#[test]
+fn a_relay_keeps_what_is_still_needed_for_as_long_as_it_is_asked() {
+    let first_in_memory = |asked: Option<u64>, ms| {
+        let mut one = with_values(&[]);
+        one.receive(2, accept(leader(), 1, 0, value("a")));
+        if let Some(kept_from) = asked {
+            one.receive(2, question(kept_from, kept_from, 0));
+        }
+        for _ in 0..2 {
+            one.at(ms).receive(2, leading(leader(), 1));
+            one.receive(3, heartbeat(leader(), HeartbeatRole::Follower, 1));
+        }
+        for slot in 2..=11 {
+            one.receive(
+                2,
+                accept(leader(), slot, slot - 1, vec![0; 200 << 10].into()),
+            );
+        }
+        (1..=10).find(|slot| !one.receive(3, fetch(*slot, *slot)).is_empty())
+    };
+    assert_eq!(first_in_memory(None, 0), Some(9));
+    assert_eq!(first_in_memory(Some(11), 0), Some(9));
+    assert_eq!(first_in_memory(Some(4), 900), Some(4));
+    assert_eq!(first_in_memory(Some(4), 1_000), Some(9));
+}
+
+#[test]
+fn a_relayed_value_is_acknowledged_to_the_leader_and_so_is_a_gap_reported() {
+    let mut one = with_values(&["a"]);
+    let answers = one.receive(3, relayed(leader(), 2, value("b")));
+    assert_eq!(answers, [to(&[2], accepted(leader(), 2))]);
+    assert_eq!(one.chosen, [(Slot(1), value("a")), (Slot(2), value("b"))]);
+    let (ballot, from) = (leader(), Slot(3));
+    let missing = Message::Missing(Missing { ballot, from });
+    assert_eq!(
+        one.receive(3, relayed(ballot, 4, value("d"))),
+        [to(&[2], missing)]
+    );
+}
+
+#[test]
+fn a_relay_cannot_raise_a_promise() {
+    let mut one = with_values(&["a"]);
+    assert_eq!(one.receive(3, relayed(ballot(7, 2), 1, value("b"))), []);
+    assert_eq!(one.replica.promised(), leader());
+}
+
+#[test]
+fn a_relay_does_not_keep_a_silent_leader_alive() {
+    let mut one = with_values(&["a"]);
+    one.at(290).receive(3, relayed(leader(), 2, value("b")));
+    one.at(330).tick();
+    assert_eq!(one.role(), HeartbeatRole::Leaderless);
+}
+
+#[test]
+fn nobody_relays_to_or_for_itself_or_to_no_replica() {
+    let Message::Relay(sound) = question(1, 1, 1) else {
+        unreachable!()
+    };
+    let recipients = [0, 1, 2, 16].map(ReplicaId);
+    let questions = recipients.map(|to| Message::Relay(Relay { to, ..sound }));
+    let values = [1, 2].map(|replica| relayed(ballot(1, replica), 2, value("b")));
+    for message in questions.into_iter().chain(values) {
+        let mut one = with_values(&["a"]);
+        assert_eq!(one.receive(2, message.clone()), [], "{message:?}");
+        assert_eq!(
+            one.count(metrics::MESSAGES_REFUSED_BALLOT),
+            1,
+            "{message:?}"
+        );
+    }
+}
