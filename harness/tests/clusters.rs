@@ -90,6 +90,7 @@ fn flags_that_turn_a_rule_off_reach_the_files_of_the_replicas() {
     let (_turn, out) = (one_at_a_time(), directory());
     let flags = [
         "--no-thrift",
+        "--no-relays",
         "--no-gathering",
         "--no-throttling",
         "--no-gso",
@@ -103,6 +104,7 @@ fn flags_that_turn_a_rule_off_reach_the_files_of_the_replicas() {
     let file = std::fs::read_to_string(out.path().join("test/replica-2.toml")).expect("it is kept");
     for line in [
         "thrift_us = 0",
+        "relay_bytes_per_s_min = 0",
         "gather_us = 0",
         "throttle_percent = 0",
         "gso = false",

@@ -116,6 +116,8 @@ pub struct Tuning {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub thrift_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub relay_bytes_per_s_min: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub gather_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub linger_us: Option<u64>,

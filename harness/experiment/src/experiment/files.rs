@@ -91,6 +91,7 @@ impl Plan {
                 snapshot_distance_bytes: self.snapshot_distance_bytes,
                 cache_bytes_max: self.tuning.cache_bytes_max,
                 throttle_percent: self.tuning.throttle_percent,
+                relay_bytes_per_s_min: self.tuning.relay_bytes_per_s_min,
                 clients_max: self.clients_max(),
                 ..self.limits_for_payload()
             },

@@ -130,6 +130,9 @@ pub struct RunArguments {
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
+    /// Let the leader send every copy of a slot itself. Otherwise, when it has much to send, followers pass slots on to those that no quorum needs
+    #[arg(long)]
+    pub no_relays: bool,
     /// Propose requests at once. Otherwise, under a heavy load, they wait up to 750 microseconds for others, which saves CPU time
     #[arg(long)]
     pub no_gathering: bool,
@@ -232,6 +235,7 @@ impl RunArguments {
             ("--no-gso", self.no_gso),
             ("--no-gro", self.no_gro),
             ("--no-thrift", self.no_thrift),
+            ("--no-relays", self.no_relays),
             ("--no-gathering", self.no_gathering),
             ("--no-throttling", self.no_throttling),
             ("--busy-poll", self.busy_poll),
@@ -269,6 +273,7 @@ impl RunArguments {
                 gso: self.no_gso.then_some(false),
                 gro: self.no_gro.then_some(false),
                 thrift_us: self.no_thrift.then_some(0),
+                relay_bytes_per_s_min: self.no_relays.then_some(0),
                 gather_us: self.no_gathering.then_some(0),
                 linger_us: self.linger,
                 throttle_percent: self.no_throttling.then_some(0),

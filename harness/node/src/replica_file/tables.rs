@@ -29,6 +29,8 @@ pub struct TimersTable {
     pub linger_us: Option<u64>,
     /// While values keep coming, followers that no quorum needs get them only this often; 0 for at once.
     pub thrift_us: Option<u64>,
+    /// If there is only one such follower, it gets a relay only after the leader's packets have queued for this long.
+    pub relay_queue_us: Option<u64>,
     /// A leader answers queries that allow it without asking the others, for so long after they have confirmed it; 0 for never.
     pub lease_ms: Option<u64>,
     /// The rate of no clock is wrong by more than so many parts per million.
@@ -47,6 +49,8 @@ pub struct LimitsTable {
     pub window_bytes_max: Option<usize>,
     /// Values sent to one peer that it has not acknowledged.
     pub peer_bytes_max: Option<usize>,
+    /// From this rate of values on, followers that no quorum needs get them from other followers; 0 for never.
+    pub relay_bytes_per_s_min: Option<u64>,
     /// What may be waiting for the disk before no further value is accepted.
     pub unsynced_bytes_max: Option<usize>,
     /// The value of one slot.
@@ -161,6 +165,10 @@ impl TimersTable {
         set(&mut timers.gather_ns, nanos(self.gather_us, 1_000));
         set(&mut timers.linger_ns, nanos(self.linger_us, 1_000));
         set(&mut timers.thrift_ns, nanos(self.thrift_us, 1_000));
+        set(
+            &mut timers.relay_queue_ns,
+            nanos(self.relay_queue_us, 1_000),
+        );
         let lease = &mut timers.lease;
         set(&mut lease.interval_ns, nanos(self.lease_ms, MS));
         set(&mut lease.drift_ppm, self.clock_drift_ppm);
@@ -177,6 +185,10 @@ impl LimitsTable {
         set(&mut limits.window_slots_max, self.window_slots_max);
         set(&mut limits.window_bytes_max, self.window_bytes_max);
         set(&mut limits.peer_bytes_max, self.peer_bytes_max);
+        set(
+            &mut limits.relay_bytes_per_s_min,
+            self.relay_bytes_per_s_min,
+        );
         set(&mut limits.unsynced_bytes_max, self.unsynced_bytes_max);
         set(&mut limits.batch_bytes_max, self.batch_bytes_max);
         set(&mut limits.request_bytes_max, self.request_bytes_max);
