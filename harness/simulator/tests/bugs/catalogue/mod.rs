@@ -17,6 +17,7 @@ mod queries;
 mod reads;
 mod recovery;
 mod references;
+mod relays;
 mod remarks;
 mod resignations;
 mod savings;
@@ -195,6 +196,7 @@ pub fn bugs() -> impl Iterator<Item = (usize, &'static Bug)> {
         reads::BUGS,
         throttle::BUGS,
         references::BUGS,
+        relays::BUGS,
         hints::BUGS,
         shares::BUGS,
     ];

@@ -26,7 +26,7 @@ pub const BUGS: &[Bug] = &[
         ),
         &[edit(
             THRIFT,
-            "let overdue_ns = «OVERDUE_TIMES * self.usual_ns»;",
+            "«OVERDUE_TIMES * self.usual_ns»",
             "2 * self.interval_ns",
         )],
     ),
