@@ -104,7 +104,7 @@ impl Steady {
             *received = slot.max(*received);
             all.extend(self.acknowledge(to, slot.max(1)));
         }
-        if self.one.now / MS % 30 == 0 {
+        if (self.one.now / MS).is_multiple_of(30) {
             all.extend(self.beat());
         }
         all
