@@ -76,8 +76,10 @@ fn replicas_are_upgraded_one_after_the_other_while_clients_work() {
     let folder = directory();
     let files = Files::make(folder.path(), 3);
     let version = synod_transport::PROTOCOL_VERSION_MIN;
-    files.configure(&format!("[transport]\nprotocol_max = {version}\n"));
-    let result = upgraded(&files, synod, || files.configure(""));
+    // Leaders then ask for relays, also of those who don't know what that is.
+    let relays = "[timers]\nrelay_queue_us = 0\n[limits]\nrelay_bytes_per_s_min = 1\n";
+    files.configure(&format!("[transport]\nprotocol_max = {version}\n{relays}"));
+    let result = upgraded(&files, synod, || files.configure(relays));
     expect_nothing_lost(&result);
 }
 
