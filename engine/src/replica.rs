@@ -165,6 +165,7 @@ impl Replica {
             Input::LinkReady(peer) => self.on_link_ready(now, peer, out),
             Input::RoundTrip { peer, round_trip } => self.on_round_trip(now, peer, round_trip),
             Input::Replied { bytes } => self.on_replied(bytes),
+            Input::Interface { bytes } => self.on_interface(bytes),
             Input::Unsent { peer, bytes } => self.on_unsent(peer, bytes),
             Input::Paused { gap_ns } => self.on_pause(now, gap_ns),
             Input::Deadline => self.on_deadline(now, out),

@@ -235,6 +235,11 @@ pub trait Network {
         0
     }
 
+    /// The bytes that were sent and still wait for this machine's interface. Without it, a leader of three uses no [relay](crate::paxos::relay) by default.
+    fn interface_bytes(&self) -> usize {
+        0
+    }
+
     /// Sends what has been collected for peers without waiting for the end of the turn, if that is possible. Their part of the
     /// work on a slot takes longest, and so it runs beside what this replica writes and applies.
     fn flush_peers(&mut self) {}

@@ -96,3 +96,15 @@ fn a_leader_stays_while_readers_fill_its_interface() {
         assert_eq!(counters["accepts_resent"], 0);
     }
 }
+
+#[test]
+#[ignore = "needs a release build and a quiet machine; see CONTRIBUTING.md"]
+fn relays_let_a_leader_choose_more_than_its_interface_carries_to_two_followers() {
+    let [with, without] = ["", " --no-relays"].map(|off| {
+        let flags = format!("--seconds 3 --payload 1024 --outstanding 256{off}");
+        let result =
+            calm_on("interface_mbit_per_s = 250", &flags).expect("the machine allows hosts");
+        result["throughput_per_s"].as_f64().expect("a figure")
+    });
+    assert!(with > 1.5 * without, "{with}, {without}");
+}

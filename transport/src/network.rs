@@ -170,6 +170,10 @@ impl Network for QuicNetwork {
         self.counters.client_sent.bytes.get()
     }
 
+    fn interface_bytes(&self) -> usize {
+        self.mesh.socket.interface_bytes()
+    }
+
     fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
         let path = self.mesh.link(peer)?.stats()?.path;
         // Quinn keeps the deviation to itself, so round trips are taken to lie as far above their mean as below.

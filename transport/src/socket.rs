@@ -13,10 +13,10 @@ use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 use rustix::net::sockopt;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
-use crate::drops;
 use crate::gso::{GSO_BYTES_MAX, GsoBatches, packets_of};
 use crate::offload::{Offload, Outcome};
 use crate::socket_counters::{SocketCounters, packets_in};
+use crate::socket_memory;
 use crate::train_limits::TrainLimits;
 
 /// The size of the kernel's buffer for what arrives. The default of 208 KiB loses packets at full rate.
@@ -64,7 +64,12 @@ impl GsoSocket {
 
     /// The packets for which its buffer had no room.
     pub fn drops(&self) -> u64 {
-        drops::count(&self.sending)
+        socket_memory::drops(&self.sending)
+    }
+
+    /// What it has sent that still waits for the interface.
+    pub fn interface_bytes(&self) -> usize {
+        socket_memory::interface_bytes(&self.sending)
     }
 
     fn send(&self, transmit: &Transmit) -> io::Result<()> {

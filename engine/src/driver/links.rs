@@ -30,6 +30,8 @@ impl<W: Wal, N: Network, M: StateMachine, S: SnapshotStore> Driver<W, N, M, S> {
         if self.replica.leads() {
             let bytes = self.network.replied_bytes();
             (self.replica).step(now, Input::Replied { bytes }, &mut self.out);
+            let bytes = self.network.interface_bytes();
+            (self.replica).step(now, Input::Interface { bytes }, &mut self.out);
         }
     }
 }

@@ -86,6 +86,11 @@ pub enum Input {
         /// Of all frames for clients since this replica started.
         bytes: u64,
     },
+    /// Packets wait for the interface of this machine.
+    Interface {
+        /// Their length.
+        bytes: usize,
+    },
     /// Values wait for the link to a peer.
     Unsent {
         /// The peer.

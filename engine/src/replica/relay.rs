@@ -61,6 +61,12 @@ impl Replica {
         }
     }
 
+    pub(super) fn on_interface(&mut self, bytes: usize) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.routes.pressure.look_at_links(bytes, &self.config);
+        }
+    }
+
     fn follows(&self, ballot: Ballot) -> bool {
         matches!(self.role, Role::Follower) && self.is_member() && ballot == self.promised()
     }

@@ -195,28 +195,30 @@ fn a_single_idle_follower_has_a_relay_from_when_packets_queue_until_they_hardly_
         Steady::new(config, prompt)
     };
     let mut three = with_default(3, &[2]);
-    for (queue_us, heartbeats, is_relayed) in [
-        (900, 10, false),
-        (1_000, 2, false),
-        (0, 1, false),
-        (1_000, 4, true),
-        (250, 20, true),
-        (240, 6, true),
-        (240, 3, false),
+    for (queue_us, interface_kib, heartbeats, is_relayed) in [
+        (900, 100, 10, false),
+        (1_000, 100, 2, false),
+        (0, 0, 1, false),
+        (5_000, 0, 10, false),
+        (1_000, 100, 1, true),
+        (250, 0, 20, true),
+        (240, 100, 7, true),
+        (240, 100, 1, false),
+        (0, 512, 3, true),
+        (0, 128, 20, true),
     ] {
         let round_trip = RoundTrip {
             usual_ns: (50 + queue_us) * US,
             ..RoundTrip::steady(50 * US)
         };
-        let peer = ReplicaId(3);
-        three.one.step(Input::RoundTrip { peer, round_trip });
-        three.run(30 * heartbeats - 10);
-        let asked = questions(three.run(10));
-        assert_eq!(
-            !asked.is_empty(),
-            is_relayed,
-            "{queue_us} µs for {heartbeats}"
-        );
+        let (peer, bytes) = (ReplicaId(3), interface_kib << 10);
+        for _ in 0..heartbeats {
+            three.one.step(Input::RoundTrip { peer, round_trip });
+            three.one.step(Input::Interface { bytes });
+            three.run(20);
+        }
+        let has_asked = !questions(three.run(10)).is_empty();
+        assert_eq!(has_asked, is_relayed, "{queue_us} µs, {interface_kib} KiB");
     }
     assert!(with_default(5, &[2, 3]).until_a_route_begins(10).is_some());
 }

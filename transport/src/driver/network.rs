@@ -317,6 +317,10 @@ impl Network for DirectNetwork {
         self.counters.client_sent.bytes.get()
     }
 
+    fn interface_bytes(&self) -> usize {
+        self.socket.interface_bytes()
+    }
+
     fn round_trip(&self, peer: ReplicaId) -> Option<RoundTrip> {
         self.endpoint.round_trip(peer)
     }

@@ -17,10 +17,10 @@ use super::received::Received;
 use super::refusals;
 use super::trains::{Train, Trains};
 use super::uring::Ring;
-use crate::drops;
 use crate::offload::{Offload, Outcome};
 use crate::socket::bind;
 use crate::socket_counters::{SocketCounters, packets_in};
+use crate::socket_memory;
 use crate::train_limits::TrainLimits;
 
 /// The maximum size of datagrams that the kernel combines when they are received.
@@ -109,7 +109,12 @@ impl DatagramSocket {
 
     /// The packets for which its buffer had no room.
     pub fn drops(&self) -> u64 {
-        drops::count(&self.socket)
+        socket_memory::drops(&self.socket)
+    }
+
+    /// What it has sent that still waits for the interface.
+    pub fn interface_bytes(&self) -> usize {
+        socket_memory::interface_bytes(&self.socket)
     }
 
     /// How often the kernel was asked to receive, send or sleep, apart from what follows an error.

@@ -8,6 +8,10 @@ const FULL_HEARTBEATS: u32 = 3;
 const FREE_HEARTBEATS: u32 = 8;
 /// Relays shorten the queue, so this part of it keeps them at work.
 const QUEUE_PART: u64 = 4;
+/// Packets also queue for a busy core of their recipient, where relays don't help. So this much must be seen to wait for the interface.
+const INTERFACE_BYTES_MIN: usize = 16 << 10;
+/// So much counts as a queue however soon it leaves. On a fast interface, the rest of a long one is before the socket, and no round trip shows that.
+const QUEUE_BYTES: u64 = 512 << 10;
 
 /// The load of a leader and the queues on its links, measured once in each heartbeat.
 #[derive(Clone, Debug, Default)]
@@ -29,22 +33,31 @@ impl Pressure {
             let bytes_per_s = self.bytes.saturating_mul(1_000_000_000) / elapsed_ns;
             self.is_heavy = (1..=bytes_per_s).contains(&config.limits.relay_bytes_per_s_min);
             (self.since, self.bytes) = (now, 0);
-            self.look_at_queue(config.timers.relay_queue_ns);
         }
         self.bytes += bytes as u64;
     }
 
-    fn look_at_queue(&mut self, full_ns: u64) {
-        let (contradicts, needed) = match self.is_full {
-            false => (self.queue_ns >= full_ns, FULL_HEARTBEATS),
-            true => (self.queue_ns < full_ns / QUEUE_PART, FREE_HEARTBEATS),
+    /// So many bytes wait for the interface at present.
+    pub fn look_at_links(&mut self, interface_bytes: usize, config: &Config) {
+        let has_queue = |part| {
+            self.queue_ns >= config.timers.relay_queue_ns / part
+                || interface_bytes as u64 >= QUEUE_BYTES / part
         };
-        self.contradictions = if contradicts {
-            self.contradictions + 1
-        } else {
-            0
+        let contradicts = match self.is_full {
+            false => has_queue(1),
+            true => !has_queue(QUEUE_PART),
         };
-        if self.contradictions >= needed {
+        self.contradictions = match contradicts {
+            true => self.contradictions.saturating_add(1),
+            false => 0,
+        };
+        let changes = match self.is_full {
+            false => {
+                self.contradictions >= FULL_HEARTBEATS && interface_bytes >= INTERFACE_BYTES_MIN
+            }
+            true => self.contradictions >= FREE_HEARTBEATS,
+        };
+        if changes {
             (self.is_full, self.contradictions) = (!self.is_full, 0);
         }
     }

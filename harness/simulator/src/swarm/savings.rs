@@ -19,7 +19,8 @@ impl Plan {
             self.timers.gather_ns = random.one_of(&[0, MS / 4, 2 * MS]);
             self.limits.throttle_percent = random.one_of(&[0, 50, 90]);
             self.limits.relay_bytes_per_s_min = random.one_of(&[0, 1, 1, 100_000]);
-            self.timers.relay_queue_ns = random.one_of(&[0, 0, 0, MS]);
+            // Simulated machines have no interface that could fill.
+            self.timers.relay_queue_ns = 0;
         }
     }
 }
