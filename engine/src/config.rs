@@ -61,8 +61,8 @@ pub struct Timers {
     /// While values keep coming, followers that no quorum needs get them only this often; see [`crate::paxos::thrift`]. Zero:
     /// every follower gets every value at once.
     pub thrift_ns: u64,
-    /// If there is only one such follower, it gets a [relay](crate::paxos::relay) only after the leader's packets have queued for this long at its interface.
-    /// Zero: it does not wait for that.
+    /// Such a follower gets a [relay](crate::paxos::relay) only after the leader's packets have queued for this long at its interface.
+    /// Zero: whenever the load is heavy.
     pub relay_queue_ns: u64,
     /// Whether and how long a leader answers queries without asking the others.
     pub lease: LeaseTerms,

@@ -235,7 +235,7 @@ pub trait Network {
         0
     }
 
-    /// The bytes that were sent and still wait for this machine's interface. Without it, a leader of three uses no [relay](crate::paxos::relay) by default.
+    /// The bytes that were sent and still wait for this machine's interface. Without it, a leader uses no [relay](crate::paxos::relay) by default.
     fn interface_bytes(&self) -> usize {
         0
     }

@@ -276,9 +276,8 @@ def thrift(runs):
 
 
 def relays(runs):
-    gigabit = {"gigabit": [], "gigabit, 1 KiB": ["--payload", 1024], "gigabit, 5 replicas": ["--replicas", 5], "gigabit, 9 replicas": ["--replicas", 9]}
-    loads = {name: ["--network", "gigabit", *flags] for name, flags in gigabit.items()}
-    return gain(runs, "--no-relays", {**loads, "16,384 outstanding": ["--outstanding", 16384], "9 replicas": ["--replicas", 9]})
+    loads = {"gigabit": [], "gigabit, 1 KiB": ["--payload", 1024], "gigabit, 5 replicas": ["--replicas", 5], "gigabit, 9 replicas": ["--replicas", 9]}
+    return gain(runs, "--no-relays", {name: ["--network", "gigabit", *flags] for name, flags in loads.items()})
 
 
 def gathering(runs):
@@ -320,7 +319,7 @@ ROWS = [
     ("first-write", "the disk by itself, by how its files were filled", 1, first_write),
     ("writers", "a thread that writes the log, and longer time slices", 14, writers),
     ("thrift", "with thrift, divided by without", 5, thrift),
-    ("relays", "with relays, divided by without", 6, relays),
+    ("relays", "with relays, divided by without", 5, relays),
     ("gathering", "with gathering, divided by without", 8, gathering),
     ("polling", "replicas that poll under load, and those of raft-rs", 12, polling),
     ("lone", "loopback, 128 B, one outstanding", 3, lone),

@@ -188,13 +188,10 @@ fn a_light_load_is_not_relayed() {
 }
 
 #[test]
-fn a_single_idle_follower_has_a_relay_from_when_packets_queue_until_they_hardly_do() {
-    let with_default = |replicas, prompt: &[u8]| {
-        let mut config = relaying(replicas);
-        config.timers.relay_queue_ns = MS;
-        Steady::new(config, prompt)
-    };
-    let mut three = with_default(3, &[2]);
+fn relays_begin_when_packets_queue_at_the_interface_and_end_when_they_hardly_do() {
+    let mut config = relaying(3);
+    config.timers.relay_queue_ns = MS;
+    let mut steady = Steady::new(config, &[2]);
     for (queue_us, interface_kib, heartbeats, is_relayed) in [
         (900, 100, 10, false),
         (1_000, 100, 2, false),
@@ -213,14 +210,13 @@ fn a_single_idle_follower_has_a_relay_from_when_packets_queue_until_they_hardly_
         };
         let (peer, bytes) = (ReplicaId(3), interface_kib << 10);
         for _ in 0..heartbeats {
-            three.one.step(Input::RoundTrip { peer, round_trip });
-            three.one.step(Input::Interface { bytes });
-            three.run(20);
+            steady.one.step(Input::RoundTrip { peer, round_trip });
+            steady.one.step(Input::Interface { bytes });
+            steady.run(20);
         }
-        let has_asked = !questions(three.run(10)).is_empty();
+        let has_asked = !questions(steady.run(10)).is_empty();
         assert_eq!(has_asked, is_relayed, "{queue_us} µs, {interface_kib} KiB");
     }
-    assert!(with_default(5, &[2, 3]).until_a_route_begins(10).is_some());
 }
 
 #[test]

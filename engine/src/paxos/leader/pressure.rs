@@ -62,9 +62,7 @@ impl Pressure {
         }
     }
 
-    /// Where several followers are idle, their copies are much of the leader's work, however free its links are.
     pub fn wants_relays(&self, config: &Config) -> bool {
-        let are_several = config.voters.len() >= usize::from(config.quorums.accept) + 2;
-        self.is_heavy && (are_several || self.is_full || config.timers.relay_queue_ns == 0)
+        self.is_heavy && (self.is_full || config.timers.relay_queue_ns == 0)
     }
 }

@@ -130,7 +130,7 @@ pub struct RunArguments {
     /// Send each slot to every follower at once, instead of several together to those that no quorum needs
     #[arg(long)]
     pub no_thrift: bool,
-    /// Let the leader send every copy of a slot itself. Otherwise, when it has much to send, followers pass slots on to those that no quorum needs
+    /// Let the leader send every copy of a slot itself. Otherwise, when its interface is full, followers pass slots on to those that no quorum needs
     #[arg(long)]
     pub no_relays: bool,
     /// Propose requests at once. Otherwise, under a heavy load, they wait up to 750 microseconds for others, which saves CPU time

@@ -29,8 +29,8 @@ pub struct TimersTable {
     pub linger_us: Option<u64>,
     /// While values keep coming, followers that no quorum needs get them only this often; 0 for at once.
     pub thrift_us: Option<u64>,
-    /// If there is only one such follower, it gets a relay only after the leader's packets have queued for this long at its interface.
-    /// Zero: it does not wait for that.
+    /// Such a follower gets a relay only after the leader's packets have queued for this long at its interface.
+    /// Zero: whenever the load is heavy.
     pub relay_queue_us: Option<u64>,
     /// A leader answers queries that allow it without asking the others, for so long after they have confirmed it; 0 for never.
     pub lease_ms: Option<u64>,
