@@ -1,7 +1,7 @@
 //! Which followers get their values from a *relay*, and when the leader asks for that. See docs/decisions/99-relays.md.
 //!
-//! A leader's interface and its core carry a copy of each value for each follower, while those of the followers send next to nothing. So under
-//! a heavy load, a follower that no quorum needs gets its values from one that has voted for them, once they are chosen ([`crate::paxos::relay`]).
+//! A leader's interface carries a copy of each value for each follower, while those of the followers send next to nothing. So when that
+//! interface is full, a follower that no quorum needs gets its values from one that has voted for them, once they are chosen ([`crate::paxos::relay`]).
 //! Quorums take no detour, unlike those of PigPaxos (Charapko, Ailijiang, Demirbas, SIGMOD 2021).
 //!
 //! An acceptor takes slots only in order, and values on one way may overtake those on the other. So the first relayed value waits until the
