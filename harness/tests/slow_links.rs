@@ -64,7 +64,7 @@ fn an_interface_has_one_rate_for_all_its_links_whether_they_are_impaired_or_not(
     }
 }
 
-/// The second interface carries 5,000 of these commands a second.
+/// The second interface carries 5,000 of these commands a second. With a relay, one copy of each is enough.
 #[test]
 #[ignore = "needs a release build and a quiet machine; see CONTRIBUTING.md"]
 fn a_second_interface_sets_the_pace_only_if_the_quorum_is_behind_it() {
@@ -78,7 +78,7 @@ fn a_second_interface_sets_the_pace_only_if_the_quorum_is_behind_it() {
             .expect("a number")
     });
     assert!(
-        quorum < 5_000.0 && minority > 4.0 * quorum,
+        quorum < 5_000.0 && minority > 2.0 * quorum,
         "{minority}, {quorum}"
     );
 }
@@ -93,7 +93,10 @@ fn a_leader_stays_while_readers_fill_its_interface() {
         let result = calm_on(&format!("interface_mbit_per_s = {mbit_per_s}"), &flags);
         let counters = &result.expect("the machine allows hosts")["replica_counters"];
         assert!(counters["udp_sends_blocked"].as_u64() > Some(0));
-        assert_eq!(counters["accepts_resent"], 0);
+        // When a route ends, the leader repeats what the relay has under way. Nothing else is sent twice.
+        let [resent, relayed] = ["accepts_resent", "values_relayed"]
+            .map(|name| counters[name].as_u64().expect("a counter"));
+        assert!(resent <= relayed, "{resent}, {relayed}");
     }
 }
 

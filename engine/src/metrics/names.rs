@@ -103,7 +103,7 @@ crate::define_metrics! {
     PROPOSALS: Counter, Slots;
     /// Proposed values without a command, with which a new leader completes the log.
     NO_OPS: Counter, Slots;
-    /// Accept messages that the leader sent again because they were lost or got no answer.
+    /// Accept messages that the leader sent again because they were lost or got no answer, or because a relay still had them when its route ended.
     ACCEPTS_RESENT: Counter, Messages;
     /// Times that this acceptor asked its leader for values that it had dropped or never received.
     GAPS_REPORTED: Counter, Times;
