@@ -137,6 +137,7 @@ fn a_limit_on_file_sizes_ends_a_run_with_a_message_and_without_its_data() {
         .expect("a shell");
     let said = String::from_utf8_lossy(&ended.stderr);
     assert_eq!(ended.status.code(), Some(1), "{said}");
+    // The probe of a fast disk meets the limit first, and a replica does on a slow one.
     assert!(said.contains("raise `ulimit -f`"), "{said}");
     assert!(!out.path().join("test/data").exists());
 }

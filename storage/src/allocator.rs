@@ -11,6 +11,7 @@ use synod_engine::ids::{ClusterId, ReplicaId};
 
 use crate::buffer::{AlignedBuffer, HUGE_PAGE_BYTES};
 use crate::disk::{Disk, OpenMode, REST_MAX, UNSYNCED_BYTES_MAX};
+use crate::error::explain;
 use crate::format::{PAGE, SegmentHeader, SegmentIdentity, Sequence};
 use crate::operator_log::OperatorLog;
 use crate::removal::remove_gradually;
@@ -234,7 +235,8 @@ impl<D: Disk> SegmentAllocator<D> {
             Job::Prepare => ("preparing segment", self.next.segment_name()),
             Job::Recycle(sequence) => ("recycling segment", sequence.ready_name()),
         };
-        format!("{what} {}: {error}", self.disk.path(&name).display())
+        let path = self.disk.path(&name);
+        format!("{what} {}: {}", path.display(), explain(error))
     }
 
     /// The header is a single sector, so a crash leaves either the old or the new identity, and both belong to an

@@ -18,8 +18,9 @@ pub const READMISSION: &str = "if other replicas have the data, remove the direc
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(
-        "{what} {} failed: {source}; check that the disk has room and the process may write there",
-        path.display()
+        "{what} {} failed: {source}; {}",
+        path.display(),
+        remedy(source).unwrap_or("check that the disk has room and the process may write there")
     )]
     Io {
         what: &'static str,
@@ -142,5 +143,42 @@ impl OpenError {
     /// Converts the error of a system call, for use with `map_err`.
     pub fn io(what: &'static str, path: PathBuf) -> impl FnOnce(io::Error) -> OpenError {
         move |source| OpenError::Io { what, path, source }
+    }
+}
+
+/// An error of the system, followed by its remedy if it comes from a limit of the process.
+pub(crate) fn explain(error: &io::Error) -> String {
+    match remedy(error) {
+        Some(remedy) => format!("{error}; {remedy}"),
+        None => error.to_string(),
+    }
+}
+
+/// The system's words for these errors send an operator to the disk, where nothing is wrong.
+fn remedy(error: &io::Error) -> Option<&'static str> {
+    match error.raw_os_error()? {
+        libc::EFBIG => Some("raise `ulimit -f`, or `LimitFSIZE=` in the unit"),
+        libc::EMFILE => Some("raise `ulimit -n`, or `LimitNOFILE=` in the unit"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_of_the_process_is_named_instead_of_the_disk() {
+        for (code, remedy, is_limit) in [
+            (libc::EFBIG, "`ulimit -f`", true),
+            (libc::EMFILE, "`ulimit -n`", true),
+            (libc::ENOSPC, "check that the disk has room", false),
+        ] {
+            let source = io::Error::from_raw_os_error(code);
+            assert_eq!(explain(&source).contains(remedy), is_limit, "{source}");
+            let said = OpenError::io("preparing", "wal".into())(source).to_string();
+            assert!(said.contains(remedy), "{said}");
+            assert_eq!(said.contains("the disk"), !is_limit, "{said}");
+        }
     }
 }

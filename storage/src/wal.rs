@@ -17,6 +17,7 @@ use crate::config::{
     RECORD_BYTES_MAX,
 };
 use crate::disk::Disk;
+use crate::error::explain;
 use crate::format::{GROUPS_AT, PAGE, Sequence};
 use crate::group::{self, Carryover, GroupHeader};
 use crate::index::{Index, Location, Run, gather};
@@ -252,7 +253,7 @@ impl<B: Backend> WalCore<B> {
                 Err(error) => {
                     let name = group.sequence.segment_name();
                     let path = self.backend.disk().path(&name);
-                    let (path, offset) = (path.display(), group.offset);
+                    let (path, offset, error) = (path.display(), group.offset, explain(&error));
                     let what = format!(
                         "writing {} bytes to {path}, offset {offset}: {error}",
                         group.bytes
@@ -330,7 +331,7 @@ impl<B: Backend> WalCore<B> {
     fn fail_at(&mut self, what: &str, error: &io::Error) {
         let sequence = self.segments.active_sequence();
         let path = self.backend.disk().path(&sequence.segment_name());
-        self.fail(format!("{what} {}: {error}", path.display()));
+        self.fail(format!("{what} {}: {}", path.display(), explain(error)));
     }
 
     /// The failure is permanent, because later successes would prove nothing about what was lost.

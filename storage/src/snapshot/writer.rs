@@ -15,6 +15,7 @@ use super::joined_chunks::JoinedChunks;
 use super::urgency::{Attempt, Urgency};
 use crate::buffer::AlignedBuffer;
 use crate::disk::{Disk, OpenMode, UNSYNCED_BYTES_MAX, rest_since};
+use crate::error::explain;
 use crate::format::{PAGE, mix};
 use crate::removal::{Removal, remove_gradually};
 
@@ -177,7 +178,8 @@ impl<D: Disk> Writer<D> {
 
     fn failed(&self, trouble: WriteError, replaced: Option<(SnapshotInfo, Origin)>) -> WriterEvent {
         let path = self.disk.path(TEMPORARY);
-        let why = format!("{} {}: {}", trouble.what, path.display(), trouble.error);
+        let error = explain(&trouble.error);
+        let why = format!("{} {}: {error}", trouble.what, path.display());
         WriterEvent::Failed { why, replaced }
     }
 
