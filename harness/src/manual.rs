@@ -6,8 +6,7 @@ use anyhow::Context;
 use clap::{Args, Command};
 use clap_complete::Shell;
 use clap_mangen::Man;
-use synod_process::failure::usage;
-use synod_process::output::{make_folder, say};
+use synod_process::output::{make_folder, say, unwritten};
 
 use crate::version::VERSION;
 
@@ -46,8 +45,7 @@ pub fn man(arguments: &ManArguments, whole: &Command) -> anyhow::Result<()> {
         return print(page);
     };
     let out = make_folder(out)?;
-    clap_mangen::generate_to(definition(whole), &out)
-        .map_err(|error| usage(format!("{}: cannot be written: {error}", out.display())))
+    clap_mangen::generate_to(definition(whole), &out).map_err(|error| unwritten(&out, error))
 }
 
 /// What people see of the command line: the commands that are hidden from `--help` are not completed either.

@@ -34,7 +34,7 @@ fn a_limit_on_file_sizes_is_told_and_leaves_no_part_of_a_backup() {
             .expect("a shell");
         let said = String::from_utf8_lossy(&ended.stderr);
         assert_eq!(ended.status.code(), Some(2), "{arguments:?}: {said}");
-        assert!(said.contains("File too large"), "{said}");
+        assert!(said.contains("raise `ulimit -f`"), "{said}");
     };
     refuse(&["replica", "--init", "--config"], files.config(1).as_ref());
 

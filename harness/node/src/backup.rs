@@ -16,6 +16,7 @@ use synod_engine::ids::Slot;
 use synod_engine::snapshot::Refounding;
 use synod_process::failure::usage;
 use synod_process::interrupt;
+use synod_process::output::unwritten;
 use synod_storage::snapshot::Body;
 use synod_storage::{OpenError, identity_of, scan_snapshots};
 
@@ -86,8 +87,7 @@ pub fn save(directory: &Path, file: &Path) -> anyhow::Result<Label> {
         slot: info.slot.0,
         bytes: info.bytes,
     };
-    let cannot =
-        |error: std::io::Error| usage(format!("{}: cannot be written: {error}", file.display()));
+    let cannot = |error| unwritten(file, error);
     let folder = match file.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         Some(_) | None => Path::new("."),

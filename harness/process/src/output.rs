@@ -63,11 +63,13 @@ pub fn make_folder(path: &Path) -> anyhow::Result<PathBuf> {
 
 /// Writes a file and the folder for it. A reader never sees half of it.
 pub fn write_whole(path: &Path, content: &str) -> anyhow::Result<()> {
-    replace(path, content).map_err(|error| {
-        let text = format!("{}: cannot be written: {error}", path.display());
-        // The cause is kept, because some have a remedy.
-        anyhow::Error::from(error).context(Usage(text))
-    })
+    replace(path, content).map_err(|error| unwritten(path, error))
+}
+
+/// The error for a file that the caller has named. Its cause is kept, because some have a remedy.
+pub fn unwritten(path: &Path, error: std::io::Error) -> anyhow::Error {
+    let text = format!("{}: cannot be written: {error}", path.display());
+    anyhow::Error::from(error).context(Usage(text))
 }
 
 /// How the name of a file begins until it is whole.
