@@ -86,6 +86,17 @@ fn commands_of_a_mebibyte_outlive_their_leader() {
 }
 
 #[test]
+fn a_library_refuses_the_flags_for_rules_that_it_does_not_have() {
+    for rule in ["thrift", "relays", "gathering", "throttling"] {
+        let flag = format!("--no-{rule}");
+        let refused = run(&["run", &flag, "--system", "raft-rs"]);
+        assert_eq!(refused.code, Some(2), "{}", refused.stderr);
+        let expected = format!("{flag}: only Synod's leader");
+        assert!(refused.complaint().contains(&expected), "{flag}");
+    }
+}
+
+#[test]
 fn flags_that_turn_a_rule_off_reach_the_files_of_the_replicas() {
     let (_turn, out) = (one_at_a_time(), directory());
     let flags = [

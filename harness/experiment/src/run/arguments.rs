@@ -197,10 +197,13 @@ impl RunArguments {
                 counted(u64::from(clients), "client")
             )));
         }
-        if self.linger.is_some() && self.system != System::Synod {
-            return Err(usage(
-                "--linger: only Synod's batches can linger; leave out this flag or --system",
-            ));
+        if let Some(flag) = self
+            .flag_for_our_leader()
+            .filter(|_| self.system != System::Synod)
+        {
+            return Err(usage(format!(
+                "{flag}: only Synod's leader has this rule; leave out this flag or --system"
+            )));
         }
         if (self.no_gso || self.no_gro) && self.driver == Some(DriverChoice::Quinn) {
             let why = "--driver quinn uses all offloads that the kernel has";
@@ -226,24 +229,29 @@ impl RunArguments {
         Ok(())
     }
 
+    /// One of the given flags that change a rule of Synod's protocol. A library would ignore it without a word.
+    fn flag_for_our_leader(&self) -> Option<&'static str> {
+        first_given(&[
+            ("--linger", self.linger.is_some()),
+            ("--no-thrift", self.no_thrift),
+            ("--no-relays", self.no_relays),
+            ("--no-gathering", self.no_gathering),
+            ("--no-throttling", self.no_throttling),
+        ])
+    }
+
     /// One of the given flags that only a replica of ours, or a library inside of one, can follow.
     fn flag_for_our_replicas(&self) -> Option<&'static str> {
-        let flags = [
+        first_given(&[
             ("--driver", self.driver.is_some()),
             ("--cipher", self.cipher.is_some()),
             ("--no-fragments", self.no_fragments),
             ("--no-gso", self.no_gso),
             ("--no-gro", self.no_gro),
-            ("--no-thrift", self.no_thrift),
-            ("--no-relays", self.no_relays),
-            ("--no-gathering", self.no_gathering),
-            ("--no-throttling", self.no_throttling),
             ("--busy-poll", self.busy_poll),
             ("--mtu", self.mtu.is_some()),
             ("--segment-mib", self.segment_mib.is_some()),
-        ];
-        let given = flags.into_iter().find(|(_, is_given)| *is_given);
-        given.map(|(flag, _)| flag)
+        ])
     }
 
     pub fn experiment(&self) -> Experiment {
@@ -312,6 +320,11 @@ impl RunArguments {
         load.sharing(self.connections.unwrap_or(CONNECTIONS_DEFAULT))
             .beside(self.greedy)
     }
+}
+
+fn first_given(flags: &[(&'static str, bool)]) -> Option<&'static str> {
+    let given = flags.iter().find(|(_, is_given)| *is_given);
+    given.map(|(flag, _)| *flag)
 }
 
 const RUN_EXAMPLES: &str = "\
