@@ -284,6 +284,27 @@ fn a_relay_that_delivers_nothing_is_tried_less_and_less_often() {
     }
 }
 
+/// Each route ends before the follower's heartbeats can show that it lacks something.
+#[test]
+fn overdue_values_do_not_hide_a_relay_that_delivers_nothing() {
+    let (mut steady, _) = Steady::routed();
+    let mut failures = Vec::new();
+    for relays_work in [false, false, true, false, false, false] {
+        steady.relays_work = relays_work;
+        steady.run(12);
+        steady.propose();
+        steady.wait();
+        for peer in [2, 3] {
+            steady.acknowledge(peer, steady.slot);
+        }
+        steady.received[2..4].fill(steady.slot);
+        failures.push(steady.one.count(metrics::ROUTES_FAILED));
+        let paused = steady.until_a_route_begins(1_000);
+        assert_eq!(paused >= Some(240), failures.contains(&1), "{paused:?}");
+    }
+    assert_eq!(failures, [0, 0, 0, 0, 0, 1]);
+}
+
 #[test]
 fn a_gap_is_filled_directly() {
     let (mut steady, first) = Steady::routed();

@@ -25,6 +25,8 @@ const LIFE_VALUES: u64 = 128;
 const LIFE_HEARTBEATS: u64 = 8;
 /// A route has failed when its follower has lacked a chosen value for more heartbeats than this. That is before it would fetch the value.
 const LATE_HEARTBEATS: u64 = 2;
+/// It has failed as well when so many in a row have delivered nothing until a value was overdue. Once, that is usually a relay that stalls.
+const FRUITLESS_ROUTES_MAX: u32 = 3;
 /// After a failure, a follower gets no route for as long as one lasts at least. Each failure in a row doubles that, up to this power of two.
 const PAUSE_DOUBLINGS_MAX: u32 = 8;
 /// A failure that comes so many heartbeats after the last pause is the first of another row.
@@ -64,6 +66,8 @@ pub struct Route {
 pub struct Obstacles {
     /// The replicas that it hears.
     pub heard: ReplicaSet,
+    /// Routes that an overdue value has ended before they delivered anything, since the last one that did.
+    fruitless_routes: u32,
     failures: u32,
     paused_until: Time,
 }
@@ -132,6 +136,9 @@ impl Leader {
         };
         let oldest = self.in_flight.front();
         if oldest.is_some_and(|open| now.since(open.proposed_at) > thrift.overdue_ns()) {
+            for peer in &mut self.peers {
+                self.routes.failures += u64::from(peer.review_short_route(now, config));
+            }
             self.end_routes(now);
             return true;
         }
@@ -230,6 +237,7 @@ impl Obstacles {
         let doublings = self.failures.min(PAUSE_DOUBLINGS_MAX);
         self.paused_until = now.plus(life_ns_min(config) << doublings);
         self.failures = doublings + 1;
+        self.fruitless_routes = 0;
     }
 }
 
@@ -258,12 +266,28 @@ impl Peer {
         has_failed
     }
 
+    /// Its route is about to end because a value is overdue, maybe too soon for its heartbeats to show a lag. Returns whether it has failed.
+    fn review_short_route(&mut self, now: Time, config: &Config) -> bool {
+        let is_fruitless = self.route.is_some_and(|route| {
+            route.first < self.next && self.first_unacknowledged() <= route.first
+        });
+        self.obstacles.fruitless_routes += u32::from(is_fruitless);
+        let has_failed = self.obstacles.fruitless_routes >= FRUITLESS_ROUTES_MAX;
+        if has_failed {
+            self.obstacles.note_failure(now, config);
+        }
+        has_failed
+    }
+
     fn end_route(&mut self, now: Time) {
+        let Some(route) = self.route.take() else {
+            return;
+        };
         let first = self.first_unacknowledged();
-        if let Some(route) = self.route.take()
-            && self.is_streaming()
-            && route.first.max(first) < self.next
-        {
+        if first > route.first {
+            self.obstacles.fruitless_routes = 0;
+        }
+        if self.is_streaming() && route.first.max(first) < self.next {
             self.rewind(now, first);
         }
     }
