@@ -180,6 +180,7 @@ fn each_bug_breaks_a_property() {
             Property::DurablePromise,
         ),
         (Bug::AcceptTakenForChosen, &HANDOVER, Property::Validity),
+        (Bug::HeldRepliesAreMerged, &HANDOVER, Property::Merging),
     ];
     for (bug, scope, property) in bugs {
         assert_eq!(caught(bug, scope), property, "{bug:?}");

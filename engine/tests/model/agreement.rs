@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use synod_engine::ids::{Ballot, Slot};
 use synod_engine::message::Value;
 
+use crate::model::node::Node;
 use crate::model::property::{Property, Violation, check};
 use crate::model::scope::{REPLICAS, Scope};
 use crate::model::words;
@@ -16,6 +17,15 @@ pub struct Facts {
     pub votes: Vec<(Slot, Ballot, Value)>,
     /// Learned as chosen, from slot 1 on.
     pub learned: Vec<Value>,
+}
+
+impl Facts {
+    pub fn of(node: &Node) -> Facts {
+        Facts {
+            votes: node.votes(),
+            learned: node.learned().to_vec(),
+        }
+    }
 }
 
 pub fn check_all(

@@ -20,6 +20,10 @@
 //! - the ballots of recovered values, in a scope without references;
 //! - the order of durable records, where the production replay makes the same of them.
 //!
+//! Every search checks this list with the states that it has merged (`universe/twins.rs`). They may still differ in when a chosen
+//! value leaves the cache, in what they measure, and in the timers of a fetch. So the number of states depends on which of them is met
+//! first, and a field that is added here can even lower it.
+//!
 //! [`Event::Stand`]: crate::model::node::Event::Stand
 
 use std::fmt::Write;
@@ -30,7 +34,7 @@ use synod_engine::output::Output;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::model::node::Node;
-use crate::model::scope::Scope;
+use crate::model::scope::{Bug, Scope};
 
 /// What a replica is as a proposer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,12 +47,12 @@ pub enum Role {
 /// A hash of the text: equal texts have equal ones, and others practically never.
 pub type Fingerprint = u128;
 
-pub fn of(scope: &Scope, node: &Node) -> (Fingerprint, Role, ReplicaSet) {
-    let text = format!("{:?}", node.replica);
-    let role = role(&text);
-    let cut = Cut::new(scope, node, &text, role);
+/// `text` is the debug text of the node's core.
+pub fn of(scope: &Scope, node: &Node, text: &str) -> (Fingerprint, Role, ReplicaSet) {
+    let role = role(text);
+    let cut = Cut::new(scope, node, text, role);
     let mut canonical = String::with_capacity(text.len());
-    cut.copy(&text, &mut canonical);
+    cut.copy(text, &mut canonical);
     write_disk(scope, node, &cut, &mut canonical);
     let _ = write!(
         canonical,
@@ -58,7 +62,7 @@ pub fn of(scope: &Scope, node: &Node) -> (Fingerprint, Role, ReplicaSet) {
         node.votes(),
         node.learned()
     );
-    (xxh3_128(canonical.as_bytes()), role, paused(&text))
+    (xxh3_128(canonical.as_bytes()), role, paused(text))
 }
 
 /// What a restart would make of the durable records, and the others as they are; or, if there will be no restart,
@@ -121,6 +125,8 @@ fn paused(text: &str) -> ReplicaSet {
 
 /// Which parts of the debug text stay.
 struct Cut {
+    /// False only where that is the bug.
+    replies: bool,
     rounds: bool,
     resends: bool,
     references: bool,
@@ -146,6 +152,7 @@ impl Cut {
             .expect("a ballot and a slot");
         let leader_told_nothing = ballot(leader) <= promised && number(told) <= chosen.0;
         Cut {
+            replies: scope.bug != Some(Bug::HeldRepliesAreMerged),
             rounds: node.stands() > 0,
             resends: scope.resends,
             references: scope.references,
@@ -175,7 +182,7 @@ impl Cut {
                 rest = after;
                 if skipped.starts_with("election: ") && self.heard {
                     self.heard(skipped, canonical);
-                } else if skipped.starts_with("held: ") {
+                } else if skipped.starts_with("held: ") && self.replies {
                     self.held(skipped, canonical);
                 }
             }

@@ -55,13 +55,17 @@ impl<K: Hash + Eq, T> Interner<K, T> {
 
     /// The number of the item with this key, which `make` builds if it is new.
     pub fn number(&mut self, key: K, make: impl FnOnce(&K) -> T) -> u32 {
-        if let Some(number) = self.numbers.get(&key) {
-            return *number;
+        if let Some(number) = self.find(&key) {
+            return number;
         }
         let number = self.items.len() as u32;
         self.items.push(make(&key));
         self.numbers.insert(key, number);
         number
+    }
+
+    pub fn find(&self, key: &K) -> Option<u32> {
+        self.numbers.get(key).copied()
     }
 
     pub fn get(&self, number: u32) -> &T {

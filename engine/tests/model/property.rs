@@ -18,6 +18,8 @@ pub enum Property {
     CommitIndex,
     /// An assertion of the product itself.
     Assertion,
+    /// Local states that the search takes for one behave alike.
+    Merging,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -61,6 +61,8 @@ pub enum Bug {
     RestartForgetsAccepted,
     /// A follower takes the slot of an Accept for chosen.
     AcceptTakenForChosen,
+    /// The fingerprint leaves out the replies that wait for the disk.
+    HeldRepliesAreMerged,
 }
 
 impl Scope {

@@ -68,6 +68,7 @@ pub struct Explored {
     pub depth: u32,
     local_states: usize,
     local_steps: usize,
+    twin_steps: usize,
     took: Duration,
 }
 
@@ -82,13 +83,14 @@ impl fmt::Display for Explored {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{}: {} states, {} transitions, depth {}; {} local states, {} steps of the core; {:.1} s",
+            "{}: {} states, {} transitions, depth {}; {} local states, {} steps of the core and {} of twins; {:.1} s",
             self.name,
             self.states,
             self.transitions,
             self.depth,
             self.local_states,
             self.local_steps,
+            self.twin_steps,
             self.took.as_secs_f64()
         )
     }
@@ -131,6 +133,8 @@ impl Search {
             std::mem::swap(&mut now, &mut search.next);
         }
         let (local_states, local_steps) = search.universe.sizes();
+        let twin_steps = search.universe.check_twins();
+        let twin_steps = twin_steps.map_err(|violation| search.found(violation, 0, None))?;
         Ok(Explored {
             name: scope.name,
             states: search.seen.len(),
@@ -138,6 +142,7 @@ impl Search {
             depth,
             local_states,
             local_steps,
+            twin_steps,
             took: started.elapsed(),
         })
     }

@@ -3,10 +3,13 @@
 //! then a handful of numbers (as in Guerraoui and Yabandeh, "Model checking a networked system without the network",
 //! NSDI 2011, though here all interleavings are still walked).
 
+mod twins;
+
 use std::rc::Rc;
 
 use synod_engine::ids::{Ballot, ReplicaId, ReplicaSet, Slot};
 use synod_engine::message::{Heartbeat, HeartbeatRole, Message};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::model::agreement::{self, Facts};
 use crate::model::fingerprint::{self, Fingerprint, Role};
@@ -15,6 +18,7 @@ use crate::model::node::{Event, Node, Sent};
 use crate::model::property::{Property, Violation, check};
 use crate::model::scope::{Bug, REPLICAS, Scope};
 use crate::model::{tampering, words};
+use twins::Twins;
 
 /// A local state of one replica.
 pub struct Core {
@@ -62,6 +66,7 @@ pub struct Universe {
     /// What each replica's heartbeats said before anything happened.
     early: Vec<(ReplicaId, Message)>,
     cores: Interner<Fingerprint, Core>,
+    twins: Twins,
     facts: Interner<Facts, Facts>,
     envelopes: Interner<String, Envelope>,
     /// Sets of envelopes from one replica to another: what one step sends, and what the network keeps. Number 0 is
@@ -90,6 +95,7 @@ impl Universe {
             scope,
             early,
             cores: Interner::new(),
+            twins: Twins::default(),
             facts: Interner::new(),
             envelopes: Interner::new(),
             mails: Interner::new(),
@@ -168,7 +174,7 @@ impl Universe {
         if let Some(step) = self.steps.get(&(core, event)) {
             return Ok(*step);
         }
-        let after = self.after(core, event)?;
+        let after = self.after(&self.core(core).node, event)?;
         let step = after.map(|(node, sent)| Step {
             posts: self.posts_of(node.id(), sent),
             core: self.core_of(node),
@@ -177,8 +183,7 @@ impl Universe {
         Ok(step)
     }
 
-    fn after(&self, core: u32, event: Move) -> Result<Option<(Node, Sent)>, Violation> {
-        let node = &self.core(core).node;
+    fn after(&self, node: &Node, event: Move) -> Result<Option<(Node, Sent)>, Violation> {
         let scope = &self.scope;
         match event {
             Move::Deliver(number) => {
@@ -223,12 +228,13 @@ impl Universe {
     }
 
     fn core_of(&mut self, node: Node) -> u32 {
-        let (fingerprint, role, paused) = fingerprint::of(&self.scope, &node);
-        let facts = Facts {
-            votes: node.votes(),
-            learned: node.learned().to_vec(),
-        };
-        let facts = self.facts.number(facts, Facts::clone);
+        let text = format!("{:?}", node.replica);
+        let (fingerprint, role, paused) = fingerprint::of(&self.scope, &node, &text);
+        if let Some(core) = self.cores.find(&fingerprint) {
+            self.twins.note(core, xxh3_64(text.as_bytes()), node);
+            return core;
+        }
+        let facts = self.facts.number(Facts::of(&node), Facts::clone);
         self.cores.number(fingerprint, |_| Core {
             node,
             role,
