@@ -84,7 +84,7 @@ fn a_sweep_that_was_killed_goes_on_at_once_and_leaves_what_is_not_its_own() {
     let _turn = one_at_a_time();
     let place = directory();
     let matrix = place.path().join("matrix.toml");
-    let text = "systems = [\"synod\"]\noutstanding = [1, 2]\nrepeat = 1\nseconds = 1\nwarmup_s = 0\nclients = 1\n";
+    let text = "systems = [\"synod\"]\nreplicas = [1]\noutstanding = [1, 2]\nrepeat = 1\nseconds = 1\nwarmup_s = 0\nclients = 1\n";
     std::fs::write(&matrix, text).expect("written");
     let at = |name: &str| place.path().join(name).to_str().expect("utf-8").to_owned();
     let (matrix, out, data) = (at("matrix.toml"), at("out"), at("data"));

@@ -415,18 +415,8 @@ fn an_open_loop_at_a_small_rate() {
 fn a_rate_that_cannot_be_held_fails_the_run() {
     let _turn = one_at_a_time();
     let out = directory();
-    let finished = run(&[
-        "run",
-        "--rate",
-        "50000000",
-        "--seconds",
-        "1",
-        "--warmup",
-        "0",
-        "--json",
-        "--out",
-        out.path().to_str().expect("utf-8"),
-    ]);
+    let load = ["--rate", "50000000", "--seconds", "1", "--warmup", "0"];
+    let finished = run_in(out.path(), &load);
     assert_eq!(finished.code, Some(1), "{}", finished.stderr);
     assert!(finished.complaint().contains("the rate was not held"));
     assert_eq!(finished.json()["lost"], 0);

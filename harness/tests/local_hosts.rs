@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::common::{directory, free_port, one_at_a_time, run, synod};
+use crate::common::{SMALL_FILES, directory, free_port, one_at_a_time, run, synod};
 
 /// An inventory of two replicas and a client, whose data is in the folder `data` beside it.
 fn inventory(directory: &Path) -> String {
@@ -89,6 +89,7 @@ fn an_error_that_comes_after_the_load_has_ended_fails_the_run() {
             "--seconds",
             "2",
         ])
+        .args(SMALL_FILES)
         .args([
             "--fault",
             "isolate 1 at 1s for 100ms",

@@ -3,13 +3,15 @@
 use std::path::Path;
 
 use synod_process::folder_lock::FolderLock;
+use synod_process::ports;
 
-use crate::common::{Finished, directory, free_port, one_at_a_time, run, synod, wait_until};
+use crate::common::{Finished, directory, run, synod, wait_until};
 
 /// An inventory, its cluster, and the end of both.
 struct Lab {
     directory: tempfile::TempDir,
-    port: u16,
+    /// The replicas take the ports from this one on.
+    first: ports::Claim,
 }
 
 impl Lab {
@@ -17,8 +19,7 @@ impl Lab {
     fn up(hosts: &[&str]) -> Lab {
         let lab = Lab {
             directory: directory(),
-            // The replicas take the ports from here on.
-            port: free_port(),
+            first: ports::claim(1).expect("a free port").remove(0),
         };
         lab.write(hosts);
         lab.done(&["up"]);
@@ -28,7 +29,7 @@ impl Lab {
     /// With hosts of these names, in this order.
     fn write(&self, hosts: &[&str]) {
         let path = self.directory.path();
-        let mut inventory = format!("port = {}\n", self.port);
+        let mut inventory = format!("port = {}\n", self.first.port);
         for host in hosts {
             let data = path.join(host);
             // Its own address, so that its port does not depend on the other hosts.
@@ -92,7 +93,6 @@ fn text(path: &Path) -> &str {
 
 #[test]
 fn machines_come_and_go_while_a_cluster_works() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b", "c"]);
     assert_eq!(lab.client(&["put", "colour", "blue"]).code, Some(0));
     let refused = lab.cluster(&["add", "d"]);
@@ -154,14 +154,13 @@ fn machines_come_and_go_while_a_cluster_works() {
 
 #[test]
 fn hosts_are_changed_whatever_became_of_them() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b", "c"]);
     lab.done(&["kill", "a"]);
     lab.write(&["a", "b", "c", "d"]);
     // Nothing listens for ssh on that port, and it is no different if ssh is not installed.
     let path = lab.directory.path().join("lab.toml");
     let inventory = std::fs::read_to_string(&path).expect("text");
-    let by_ssh = format!("ssh = {{ port = {} }}", lab.port);
+    let by_ssh = format!("ssh = {{ port = {} }}", lab.first.port);
     let inventory = inventory.replacen("connection = \"local\"", &by_ssh, 1);
     std::fs::write(path, inventory).expect("written");
     lab.done(&["replace", "a", "d"]);
@@ -217,7 +216,6 @@ fn hosts_are_changed_whatever_became_of_them() {
 
 #[test]
 fn a_running_cluster_passes_its_check_and_files_that_were_cut_short_are_in_nobodys_way() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b"]);
     let checked = lab.done(&["check"]).stdout;
     assert!(checked.contains("probably by its replica"), "{checked}");
@@ -234,7 +232,6 @@ fn a_running_cluster_passes_its_check_and_files_that_were_cut_short_are_in_nobod
 
 #[test]
 fn a_host_that_has_lost_its_disk_returns_as_the_error_says() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b", "c"]);
     lab.done(&["kill", "b"]);
     std::fs::remove_dir_all(lab.directory.path().join("b/synod-lab/replica-2")).expect("removed");
@@ -252,7 +249,6 @@ fn a_host_that_has_lost_its_disk_returns_as_the_error_says() {
 
 #[test]
 fn a_host_that_takes_no_more_files_prevents_no_change() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b"]);
     // Not even root can write to a folder.
     let obstacle = lab.directory.path().join("a/synod-lab/client.toml.part");
@@ -266,7 +262,6 @@ fn a_host_that_takes_no_more_files_prevents_no_change() {
 
 #[test]
 fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a"]);
     lab.write(&["a", "b"]);
     lab.done(&["replace", "a", "b", "--dry-run"]);
@@ -313,7 +308,6 @@ fn replace_halfway(lab: &Lab) {
 
 #[test]
 fn a_replacement_that_is_repeated_halfway_adds_no_second_replica() {
-    let _turn = one_at_a_time();
     let lab = replaced_halfway();
     lab.done(&["replace", "a", "b"]);
     lab.write(&["b"]);
@@ -323,7 +317,6 @@ fn a_replacement_that_is_repeated_halfway_adds_no_second_replica() {
 
 #[test]
 fn a_replacement_that_was_finished_by_hand_does_not_count_for_the_next_addition() {
-    let _turn = one_at_a_time();
     let lab = replaced_halfway();
     lab.done(&["remove", "a"]);
     lab.done(&["add", "b"]);
@@ -333,7 +326,6 @@ fn a_replacement_that_was_finished_by_hand_does_not_count_for_the_next_addition(
 
 #[test]
 fn a_replacement_by_a_member_adds_a_replica_if_it_is_repeated_with_room_for_one() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b"]);
     replace_halfway(&lab);
     give_last_host_room_for_two(&lab);
@@ -344,7 +336,6 @@ fn a_replacement_by_a_member_adds_a_replica_if_it_is_repeated_with_room_for_one(
 
 #[test]
 fn a_dry_replacement_by_a_member_judges_the_removal() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b"]);
     let plan = lab.done(&["replace", "a", "b", "--dry-run"]).stdout;
     let expected = "host b has replica 2 already\nhost a would lose replica 1\n";
@@ -354,7 +345,6 @@ fn a_dry_replacement_by_a_member_judges_the_removal() {
 
 #[test]
 fn a_removal_names_a_folder_that_the_inventory_no_longer_leads_to() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a", "b", "c"]);
     let (path, old) = ["lab.toml", "c"]
         .map(|name| lab.directory.path().join(name))
@@ -370,7 +360,6 @@ fn a_removal_names_a_folder_that_the_inventory_no_longer_leads_to() {
 
 #[test]
 fn a_new_host_gets_the_list_of_revoked_keys() {
-    let _turn = one_at_a_time();
     let lab = Lab::up(&["a"]);
     let (path, line) = (lab.directory.path(), "ab".repeat(32));
     let own = path.join("lab.state/certificates/revoked.txt");

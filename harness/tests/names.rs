@@ -2,7 +2,7 @@
 
 use synod_node::metrics;
 
-use crate::common::{Files, wait_until};
+use crate::common::{Files, SMALL_SEGMENTS, wait_until};
 
 #[test]
 fn replicas_and_clients_find_each_other_by_name() {
@@ -20,7 +20,8 @@ fn replicas_and_clients_find_each_other_by_name() {
                 &format!("nobody.invalid:{port}"),
             );
         }
-        std::fs::write(files.config(id), format!("{own}[peers]{peers}")).expect("written");
+        let toml = format!("{own}[peers]{peers}{SMALL_SEGMENTS}");
+        std::fs::write(files.config(id), toml).expect("written");
     }
     let client = files.client_toml().replace("127.0.0.1", "localhost");
     std::fs::write(files.client_config(), client).expect("written");

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::common::SMALL_FILES;
+
 const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
 /// Even a busy machine is faster.
 const END_MAX: Duration = Duration::from_secs(60);
@@ -73,6 +75,7 @@ fn nothing_outlives_a_killed_command() {
     let out = folder.path().to_str().expect("text");
     let check = ["network", "check", "5-region"];
     let run = ["run", "--network", "3-az", "--seconds", "60", "--out", out];
+    let run = [&run[..], &SMALL_FILES].concat();
     // While the hosts are made, while the replicas start, and under load.
     for (arguments, processes) in [(&check[..], 1), (&run, 1), (&run, 3), (&run, 5)] {
         let mut command = Command::new(SYNOD)

@@ -197,6 +197,7 @@ fn under_nohup_a_closed_terminal_ends_nothing() {
             "--outstanding",
             "1",
         ])
+        .args(SMALL_FILES)
         .args(["--name", "test", "--out"])
         .arg(out.path())
         .stdin(Stdio::null())

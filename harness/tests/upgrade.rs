@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::common::{Files, Replica, directory, synod, wait_until};
+use crate::common::{Files, Replica, SMALL_SEGMENTS, directory, synod, wait_until};
 
 /// Each replica of `former` ends and starts again as a new one, the leader last. Returns what a load saw meanwhile.
 fn upgraded(files: &Files, former: impl Fn() -> Command, prepare: impl FnOnce()) -> Value {
@@ -78,8 +78,9 @@ fn replicas_are_upgraded_one_after_the_other_while_clients_work() {
     let version = synod_transport::PROTOCOL_VERSION_MIN;
     // Leaders then ask for relays, also of those who don't know what that is.
     let relays = "[timers]\nrelay_queue_us = 0\n[limits]\nrelay_bytes_per_s_min = 1\n";
-    files.configure(&format!("[transport]\nprotocol_max = {version}\n{relays}"));
-    let result = upgraded(&files, synod, || files.configure(relays));
+    let tables = format!("{relays}{SMALL_SEGMENTS}");
+    files.configure(&format!("[transport]\nprotocol_max = {version}\n{tables}"));
+    let result = upgraded(&files, synod, || files.configure(&tables));
     expect_nothing_lost(&result);
 }
 
