@@ -102,16 +102,16 @@ def slots(runs):
     return {"CPU per slot, us": at_most(90, of_slot), "and per command, us": {"value": round(of_command, 3)}}
 
 
-def nine_replicas(runs):
+def leader_cpu(runs, flags):
     """Needs perf, like `synod profile`."""
+    profile = runs.call(["profile", "--outstanding", 1024, *flags], 5)
+    leader = next(process for process in profile["processes"] if process["role"] == "leader")
+    return leader["cpu_us_per_command"]
 
-    def leader_cpu(replicas):
-        profile = runs.call(["profile", "--outstanding", 1024, "--replicas", replicas], 5)
-        leader = next(process for process in profile["processes"] if process["role"] == "leader")
-        return leader["cpu_us_per_command"]
 
+def nine_replicas(runs):
     runs.run(["--outstanding", 1024, "--replicas", 9])
-    nine, three = runs.in_turns([functools.partial(leader_cpu, replicas) for replicas in (9, 3)])
+    nine, three = runs.in_turns([functools.partial(leader_cpu, runs, ["--replicas", replicas]) for replicas in (9, 3)])
     growth = ratios(nine, three, float)
     return {"leader CPU per command, 9 / 3 replicas": at_most(2.6, growth)}
 
@@ -280,6 +280,19 @@ def relays(runs):
     return gain(runs, "--no-relays", {name: ["--network", "gigabit", *flags] for name, flags in loads.items()})
 
 
+def always_relay(runs):
+    """What relays cost where no interface is full, and what they save the leader."""
+    figures = {}
+    for replicas in (3, 9):
+        ways = [["--replicas", replicas, *flag] for flag in (["--always-relay"], [])]
+        always, usual = runs.in_turns([functools.partial(runs.run, flags, seconds=2, warmup=1) for flags in ways])
+        for figure in (throughput, p50, cpu):
+            figures[f"{replicas} replicas: {figure.__name__}"] = summary(ratios(always, usual, figure))
+        always, usual = runs.in_turns([functools.partial(leader_cpu, runs, flags) for flags in ways])
+        figures[f"{replicas} replicas: leader CPU per command"] = summary(ratios(always, usual, float))
+    return figures
+
+
 def gathering(runs):
     loads = {"1,024 outstanding": [], "ethernet": ["--network", "ethernet"], "256 connections": own_connections(256, 256)}
     loads["replicated, 256 outstanding"] = ["--durability", "replicated", "--outstanding", 256]
@@ -320,6 +333,7 @@ ROWS = [
     ("writers", "a thread that writes the log, and longer time slices", 14, writers),
     ("thrift", "with thrift, divided by without", 5, thrift),
     ("relays", "with relays, divided by without", 5, relays),
+    ("always-relay", "loopback, with --always-relay, divided by without", 7, always_relay),
     ("gathering", "with gathering, divided by without", 8, gathering),
     ("polling", "replicas that poll under load, and those of raft-rs", 12, polling),
     ("lone", "loopback, 128 B, one outstanding", 3, lone),

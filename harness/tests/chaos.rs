@@ -29,7 +29,8 @@ fn check(history: &Path) -> Finished {
 fn killed_stopped_and_cut_off_replicas_lose_nothing() {
     let out = directory();
     let faults = ["--faults", "kill,stop,isolate", "--seconds", "9"];
-    let finished = chaos(out.path(), &[&faults[..], &["--seed", "1"]].concat());
+    let more = ["--seed", "1", "--always-relay"];
+    let finished = chaos(out.path(), &[&faults[..], &more].concat());
     if finished.lacks_hosts() {
         return;
     }
@@ -47,6 +48,7 @@ fn killed_stopped_and_cut_off_replicas_lose_nothing() {
     // What was done is told in words that `synod run` takes.
     let replay = result["replay"].as_str().expect("a command");
     assert!(replay.contains("--fault 'stop "), "{replay}");
+    assert!(replay.ends_with(" --always-relay"), "{replay}");
     let results = out.path().join("test");
     for file in FILES {
         assert!(results.join(file).is_file(), "{file} is missing");

@@ -85,6 +85,16 @@ fn commands_of_a_mebibyte_outlive_their_leader() {
     ]);
 }
 
+/// Of two relays, one at least lives to tell what it has passed on.
+#[test]
+fn values_are_relayed_on_request_and_none_is_lost_with_a_follower() {
+    let load = "--always-relay --replicas 5 --outstanding 8 --seconds 2 --warmup 0";
+    let mut flags: Vec<&str> = load.split(' ').collect();
+    flags.extend(["--fault", "kill follower at 1500ms for 100ms"]);
+    let counters = &clean(&flags)["replica_counters"];
+    assert!(counters["values_relayed"].as_u64() > Some(0), "{counters}");
+}
+
 #[test]
 fn a_library_refuses_the_flags_for_rules_that_it_does_not_have() {
     for rule in ["thrift", "relays", "gathering", "throttling"] {

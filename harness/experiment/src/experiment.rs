@@ -118,6 +118,8 @@ pub struct Tuning {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub relay_bytes_per_s_min: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub relay_queue_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub gather_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub linger_us: Option<u64>,
@@ -126,6 +128,15 @@ pub struct Tuning {
 }
 
 impl Tuning {
+    /// The defaults, or with `always` relays that wait neither for a heavy load nor for a queue.
+    pub fn relaying(always: bool) -> Tuning {
+        Tuning {
+            relay_bytes_per_s_min: always.then_some(1),
+            relay_queue_us: always.then_some(0),
+            ..Tuning::default()
+        }
+    }
+
     fn is_default(&self) -> bool {
         *self == Tuning::default()
     }

@@ -28,6 +28,9 @@ pub struct ChaosArguments {
     /// Clients, each with one operation at a time; at most eight of them share keys
     #[arg(long, default_value_t = 6, value_name = "N", value_parser = count::<u32>(1..=64))]
     pub clients: u32,
+    /// Let followers pass slots on to each other, as they otherwise do only when the leader's interface is full
+    #[arg(long)]
+    pub always_relay: bool,
     /// Folder for results; each run makes one of its own in it
     #[arg(long, default_value_os_t = Experiment::default().out, value_name = "DIR")]
     pub out: PathBuf,

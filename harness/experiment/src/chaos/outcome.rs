@@ -142,6 +142,9 @@ fn replay(plan: &Plan, faults: &[FaultReport]) -> String {
     for fault in faults.iter().take(FAULTS_MAX) {
         flag("--fault", fault.fault.clone());
     }
+    if plan.tuning.relay_queue_us == Some(0) {
+        words.push("--always-relay".to_owned());
+    }
     command_line::quoted(words.into_iter())
 }
 

@@ -49,7 +49,7 @@ impl ChaosPlan {
                 cache_bytes_max: Some(CACHE_BYTES_MAX),
                 // The cores are needed for everything else.
                 idle_spin_us: Some(0),
-                ..Tuning::default()
+                ..Tuning::relaying(arguments.always_relay)
             },
             // Each client has one operation at a time.
             load: Load::closed(arguments.clients, arguments.clients),

@@ -83,6 +83,7 @@ impl Plan {
             certificates: layout.certificates(&format!("replica-{}", id.0)),
             timers: TimersTable {
                 thrift_us: self.tuning.thrift_us,
+                relay_queue_us: self.tuning.relay_queue_us,
                 gather_us: self.tuning.gather_us,
                 linger_us: self.tuning.linger_us,
                 ..self.timers()

@@ -133,6 +133,9 @@ pub struct RunArguments {
     /// Let the leader send every copy of a slot itself. Otherwise, when its interface is full, followers pass slots on to those that no quorum needs
     #[arg(long)]
     pub no_relays: bool,
+    /// Let followers pass slots on under any load. That spares the leader's core, but lowers the throughput where replicas share cores
+    #[arg(long, conflicts_with_all = ["no_relays", "no_thrift"])]
+    pub always_relay: bool,
     /// Propose requests at once. Otherwise, under a heavy load, they wait up to 750 microseconds for others, which saves CPU time
     #[arg(long)]
     pub no_gathering: bool,
@@ -235,6 +238,7 @@ impl RunArguments {
             ("--linger", self.linger.is_some()),
             ("--no-thrift", self.no_thrift),
             ("--no-relays", self.no_relays),
+            ("--always-relay", self.always_relay),
             ("--no-gathering", self.no_gathering),
             ("--no-throttling", self.no_throttling),
         ])
@@ -273,21 +277,7 @@ impl RunArguments {
             durability: self.durability,
             backend: self.backend,
             mtu_max: self.mtu,
-            tuning: Tuning {
-                segment_bytes: self.segment_mib.map(|mib| mib << 20),
-                driver: self.driver,
-                cipher: self.cipher,
-                fragments: self.no_fragments.then_some(false),
-                gso: self.no_gso.then_some(false),
-                gro: self.no_gro.then_some(false),
-                thrift_us: self.no_thrift.then_some(0),
-                relay_bytes_per_s_min: self.no_relays.then_some(0),
-                gather_us: self.no_gathering.then_some(0),
-                linger_us: self.linger,
-                throttle_percent: self.no_throttling.then_some(0),
-                busy_poll: self.busy_poll.then_some(true),
-                ..Tuning::default()
-            },
+            tuning: self.tuning(),
             snapshot_distance_bytes: self.snapshot_distance,
             load: self.load(),
             load_processes: self.load_processes.unwrap_or(1),
@@ -308,6 +298,25 @@ impl RunArguments {
             keep_data: self.keep_data,
             inventory: self.inventory.clone(),
             written_in,
+        }
+    }
+
+    fn tuning(&self) -> Tuning {
+        let relaying = Tuning::relaying(self.always_relay);
+        Tuning {
+            segment_bytes: self.segment_mib.map(|mib| mib << 20),
+            driver: self.driver,
+            cipher: self.cipher,
+            fragments: self.no_fragments.then_some(false),
+            gso: self.no_gso.then_some(false),
+            gro: self.no_gro.then_some(false),
+            thrift_us: self.no_thrift.then_some(0),
+            relay_bytes_per_s_min: (self.no_relays.then_some(0)).or(relaying.relay_bytes_per_s_min),
+            gather_us: self.no_gathering.then_some(0),
+            linger_us: self.linger,
+            throttle_percent: self.no_throttling.then_some(0),
+            busy_poll: self.busy_poll.then_some(true),
+            ..relaying
         }
     }
 
