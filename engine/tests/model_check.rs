@@ -28,6 +28,7 @@ const HANDOVER: Scope = Scope {
     fetches: false,
     evicts: false,
     references: false,
+    relays: false,
     bug: None,
     agreement_only: false,
 };
@@ -101,6 +102,17 @@ fn values_are_recovered_by_reference() {
         ..HANDOVER
     };
     explore(&scope, 1_000_000);
+}
+
+const RELAYS: Scope = Scope {
+    name: "handover, relays",
+    relays: true,
+    ..HANDOVER
+};
+
+#[test]
+fn followers_relay_while_the_leader_changes() {
+    explore(&RELAYS, 1_400_000);
 }
 
 #[test]
@@ -180,6 +192,7 @@ fn each_bug_breaks_a_property() {
             Property::DurablePromise,
         ),
         (Bug::AcceptTakenForChosen, &HANDOVER, Property::Validity),
+        (Bug::OpenSlotRelayed, &RELAYS, Property::Validity),
         (Bug::HeldRepliesAreMerged, &HANDOVER, Property::Merging),
     ];
     for (bug, scope, property) in bugs {

@@ -10,7 +10,7 @@
 //! - the bytes of log until the next snapshot, those that a batch waits for, and whether peers keep up, which decides between two sizes
 //!   of the cache: a history has a few hundred bytes, far below any of these;
 //! - the throttle, which only delays batches, and the rate of slots, which only excuses a lag of hundreds;
-//! - what would keep a peer from having a relay, since no load is heavy;
+//! - what would keep a peer from having a relay, since the model asks for those itself;
 //! - how long a peer has lagged or values have waited, which matters only after a dozen heartbeats;
 //! - the sizes and times of answers to fetches, which are too short for a second range to be requested beside them;
 //! - how often values were sent again, which only doubles a timer and would make the states endless;

@@ -10,6 +10,7 @@
 //! - A replica crashes and starts again by the real replay; of its records that are not durable any number is lost from
 //!   the end. (A replica that stays down for a while is the same as one that nothing reaches for a while.)
 //! - A proposer's time is over: it steps down if it leads or stands, and stands.
+//! - In one scope, each follower is asked to relay whatever is chosen to the other one.
 //! - A client's value arrives at an established leader. Values come in a fixed order, since which is called A makes no
 //!   difference. Replicas can't be exchanged like that: ballots order them.
 //!

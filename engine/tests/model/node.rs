@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot, Time};
-use synod_engine::message::{Chosen, Message, Promise, Record, Value};
+use synod_engine::message::{Chosen, Message, Promise, Record, Relay, Value};
 use synod_engine::output::Output;
 use synod_engine::recovery::DiskSummary;
 use synod_engine::replica::{Input, Replay, Replica};
@@ -235,7 +235,25 @@ impl Node {
             self.replica
                 .step(self.now, Input::Durable(appended), &mut out);
         }
+        if scope.relays && self.replica.serves() && !out.chosen.is_empty() {
+            self.ask_relays(sent);
+        }
         self.take(scope, out, sent)
+    }
+
+    /// In the leader's place, which asks for less, and only after a load that no search could go through.
+    fn ask_relays(&self, sent: &mut Sent) {
+        let followers: Vec<ReplicaId> = peers(self.id()).collect();
+        for (via, to) in followers.iter().zip(followers.iter().rev()) {
+            let question = Relay {
+                ballot: self.replica.promised(),
+                to: *to,
+                kept_from: Slot(1),
+                from: Slot(1),
+                count: self.replica.commit_index().0 as u32,
+            };
+            sent.push((*via, Message::Relay(question)));
+        }
     }
 
     fn take(&mut self, scope: &Scope, out: Output, sent: &mut Sent) -> Result<(), Violation> {

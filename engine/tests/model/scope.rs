@@ -35,6 +35,8 @@ pub struct Scope {
     pub evicts: bool,
     /// Whether promises and Accepts name the values that both sides have.
     pub references: bool,
+    /// Whether a leader asks each follower to relay to the other one whatever is chosen. It sends its own copies as well.
+    pub relays: bool,
     pub bug: Option<Bug>,
     /// Whether nothing but agreement is checked: to see that a bug breaks it in earnest, and not only a stricter rule.
     pub agreement_only: bool,
@@ -61,6 +63,8 @@ pub enum Bug {
     RestartForgetsAccepted,
     /// A follower takes the slot of an Accept for chosen.
     AcceptTakenForChosen,
+    /// A relay is asked for one slot more than is chosen.
+    OpenSlotRelayed,
     /// The fingerprint leaves out the replies that wait for the disk.
     HeldRepliesAreMerged,
 }

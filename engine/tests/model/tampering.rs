@@ -1,7 +1,7 @@
 //! Messages that arrive other than they were sent: bugs put around the product, to see that the search finds them.
 
 use synod_engine::ids::{Ballot, ReplicaId};
-use synod_engine::message::{Accept, Accepted, AcceptedValue, Message, Promise};
+use synod_engine::message::{Accept, Accepted, AcceptedValue, Message, Promise, Relay};
 
 use crate::model::node::{Event, Node, Sent, peers};
 use crate::model::property::Violation;
@@ -50,6 +50,10 @@ fn tampered(bug: Bug, node: &Node, message: &Message) -> Message {
         (Bug::AcceptTakenForChosen, Message::Accept(accept)) => Message::Accept(Accept {
             commit_index: accept.slot,
             ..accept
+        }),
+        (Bug::OpenSlotRelayed, Message::Relay(relay)) => Message::Relay(Relay {
+            count: relay.count + 1,
+            ..relay
         }),
         (_, message) => message,
     }

@@ -283,6 +283,8 @@ impl Universe {
             | Message::AcceptByReference(_)
             | Message::Accept(_)
             | Message::Accepted(_)
+            | Message::Relay(_)
+            | Message::Relayed(_)
             | Message::Fetch(_)
             | Message::Chosen(_) => Some(message),
             Message::FetchSnapshot(_) | Message::SnapshotPart(_) => {
@@ -296,7 +298,6 @@ impl Universe {
             | Message::ReadIndex(_) => unreachable!("nobody reads here"),
             Message::TakeOver(_) => unreachable!("nobody asks a leader to hand over"),
             Message::AskHeld(_) | Message::Held(_) => unreachable!("nobody wants early answers"),
-            Message::Relay(_) | Message::Relayed(_) => unreachable!("no load is heavy here"),
         }
     }
 
@@ -359,14 +360,15 @@ impl Universe {
             Message::AcceptByReference(accept) => {
                 is_spent(accept.ballot, accept.slot, accept.commit_index)
             }
-            Message::Accept(accept) => is_spent(accept.ballot, accept.slot, accept.commit_index),
+            Message::Accept(accept) | Message::Relayed(accept) => {
+                is_spent(accept.ballot, accept.slot, accept.commit_index)
+            }
+            Message::Relay(relay) => refused(relay.ballot),
             Message::Heartbeat(heartbeat) => {
                 let old = heartbeat.ballot <= node.replica.promised();
                 refused(heartbeat.ballot) || old && known(heartbeat.commit_index)
             }
             Message::Reject(_)
-            | Message::Relay(_)
-            | Message::Relayed(_)
             | Message::Known(_)
             | Message::Fetch(_)
             | Message::Chosen(_)
