@@ -239,5 +239,5 @@ fn the_larger_scope() {
         rejects: true,
         ..HANDOVER
     };
-    explore(&everything_travels, 10_000_000);
+    explore(&everything_travels, 16_000_000);
 }

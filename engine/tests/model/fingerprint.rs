@@ -229,9 +229,11 @@ impl Cut {
     /// Who acknowledged how much of what is not chosen yet. Returns what follows.
     fn tally<'a>(&self, text: &'a str, canonical: &mut String) -> &'a str {
         let (through, rest) = text.split_once(']').expect("the tally ends");
+        // A chosen value is sent again only to a peer that has not acknowledged it.
+        let floor = if self.resends { 0 } else { self.chosen.0 };
         for slot in through.split(", ") {
             let slot: u64 = slot[1..].parse().expect("a slot");
-            let _ = write!(canonical, "tally {} ", slot.max(self.chosen.0));
+            let _ = write!(canonical, "tally {} ", slot.max(floor));
         }
         rest
     }

@@ -10,7 +10,6 @@ use crate::model::intern::QuickMap;
 use crate::model::property::Violation;
 use crate::model::scope::{Bug, REPLICAS, Scope};
 use crate::model::universe::{EMPTY, Move, Step, Universe};
-use crate::model::words;
 
 /// A search ends here, at about ten gigabytes, rather than when the machine has no memory left.
 const STATES_MAX: usize = 100_000_000;
@@ -359,30 +358,6 @@ impl Search {
     }
 
     fn words(&self, replica: usize, by: Move) -> String {
-        let id = ReplicaId(replica as u8 + 1);
-        match by {
-            Move::Deliver(number) => {
-                let envelope = self.universe.envelope(number);
-                let message = words::of_message(&envelope.message);
-                format!("{id} gets from {}: {message}", envelope.from)
-            }
-            Move::Fetch(number) => {
-                let envelope = self.universe.envelope(number);
-                let message = words::of_message(&envelope.message);
-                format!(
-                    "{id} gets from {}: {message}; it asks for what it lacks",
-                    envelope.from
-                )
-            }
-            Move::HearEarly(from) => format!("{id} gets an early heartbeat of {from}"),
-            Move::Durable(count) => format!("{id}'s disk has finished {count} records"),
-            Move::Crash { keep } => {
-                format!("{id} crashes and starts again with {keep} records")
-            }
-            Move::Stand => format!("{id}'s time is over and it stands"),
-            Move::Request(index) => {
-                format!("a client sends {} to {id}", char::from(b'A' + index))
-            }
-        }
+        self.universe.words(ReplicaId(replica as u8 + 1), by)
     }
 }

@@ -415,6 +415,34 @@ impl Universe {
         Ok(repeated)
     }
 
+    /// A move of this replica, as a sentence.
+    pub fn words(&self, id: ReplicaId, by: Move) -> String {
+        match by {
+            Move::Deliver(number) => {
+                let envelope = self.envelope(number);
+                let message = words::of_message(&envelope.message);
+                format!("{id} gets from {}: {message}", envelope.from)
+            }
+            Move::Fetch(number) => {
+                let envelope = self.envelope(number);
+                let message = words::of_message(&envelope.message);
+                format!(
+                    "{id} gets from {}: {message}; it asks for what it lacks",
+                    envelope.from
+                )
+            }
+            Move::HearEarly(from) => format!("{id} gets an early heartbeat of {from}"),
+            Move::Durable(count) => format!("{id}'s disk has finished {count} records"),
+            Move::Crash { keep } => {
+                format!("{id} crashes and starts again with {keep} records")
+            }
+            Move::Stand => format!("{id}'s time is over and it stands"),
+            Move::Request(index) => {
+                format!("a client sends {} to {id}", char::from(b'A' + index))
+            }
+        }
+    }
+
     pub fn check_agreement(
         &mut self,
         cores: [u32; REPLICAS as usize],

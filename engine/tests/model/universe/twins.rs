@@ -10,6 +10,7 @@ use crate::model::intern::QuickMap;
 use crate::model::node::Node;
 use crate::model::property::{Property, Violation, check};
 use crate::model::scope::REPLICAS;
+use crate::model::words;
 
 /// So many twins of a state are checked: the first ones that differ from each other.
 const TWINS_MAX: usize = 4;
@@ -63,9 +64,21 @@ impl Universe {
         let after = self.after(twin, for_twin(by, &self.core(core).node, twin))?;
         let found = after.map(|(node, sent)| Outcome::of(&node, self.posts_of(node.id(), sent)));
         check(found == expected, Property::Merging, || {
-            let id = twin.id();
-            format!("two states of {id} are merged, but {by:?} leads to {expected:?} and {found:?}")
+            let [expected, found] = [expected, found].map(|outcome| self.tell(outcome));
+            let (id, event) = (twin.id(), self.words(twin.id(), by));
+            format!("two states of {id} are merged. {event}, and then\n- {expected}\n- {found}")
         })
+    }
+
+    fn tell(&self, outcome: Option<Outcome>) -> String {
+        let Some(outcome) = outcome else {
+            return "that is not possible".to_owned();
+        };
+        let sent = outcome.posts.map(|post| {
+            let envelopes = self.mail(post).iter().map(|it| self.envelope(*it));
+            Vec::from_iter(envelopes.map(|it| words::of_message(&it.message)))
+        });
+        format!("{outcome:?}, where the posts are {sent:?}")
     }
 }
 
