@@ -40,6 +40,7 @@ pub mod given;
 pub mod intern;
 pub mod node;
 pub mod property;
+pub mod relays;
 pub mod scope;
 pub mod search;
 pub mod tampering;

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot, Time};
-use synod_engine::message::{Chosen, Message, Promise, Record, Relay, Value};
+use synod_engine::message::{Chosen, Message, Promise, Record, Value};
 use synod_engine::output::Output;
 use synod_engine::recovery::DiskSummary;
 use synod_engine::replica::{Input, Replay, Replica};
@@ -11,7 +11,7 @@ use synod_engine::replica::{Input, Replay, Replica};
 use crate::model::given::Given;
 use crate::model::property::{Property, Violation, check};
 use crate::model::scope::{Bug, JUMP_NS, REPLICAS, Scope};
-use crate::model::words;
+use crate::model::{relays, words};
 
 #[derive(Clone)]
 pub struct Node {
@@ -236,24 +236,9 @@ impl Node {
                 .step(self.now, Input::Durable(appended), &mut out);
         }
         if scope.relays && self.replica.serves() && !out.chosen.is_empty() {
-            self.ask_relays(sent);
+            sent.extend(relays::questions(&self.replica));
         }
         self.take(scope, out, sent)
-    }
-
-    /// In the leader's place, which asks for less, and only after a load that no search could go through.
-    fn ask_relays(&self, sent: &mut Sent) {
-        let followers: Vec<ReplicaId> = peers(self.id()).collect();
-        for (via, to) in followers.iter().zip(followers.iter().rev()) {
-            let question = Relay {
-                ballot: self.replica.promised(),
-                to: *to,
-                kept_from: Slot(1),
-                from: Slot(1),
-                count: self.replica.commit_index().0 as u32,
-            };
-            sent.push((*via, Message::Relay(question)));
-        }
     }
 
     fn take(&mut self, scope: &Scope, out: Output, sent: &mut Sent) -> Result<(), Violation> {
@@ -371,7 +356,7 @@ impl Node {
                 Slot::ZERO
             }
             Message::Prepare(prepare) => prepare.commit_index,
-            Message::Accept(accept) => accept.commit_index,
+            Message::Accept(accept) | Message::Relayed(accept) => accept.commit_index,
             Message::Heartbeat(heartbeat) => heartbeat.commit_index,
             Message::TakeOver(take_over) => take_over.commit_index,
             Message::ReadIndex(read_index) => read_index.commit_index,

@@ -25,7 +25,7 @@ const LIFE_VALUES: u64 = 128;
 const LIFE_HEARTBEATS: u64 = 8;
 /// A route has failed when its follower has lacked a chosen value for more heartbeats than this. That is before it would fetch the value.
 const LATE_HEARTBEATS: u64 = 2;
-/// It has failed as well when so many in a row have delivered nothing until a value was overdue. Once, that is usually a relay that stalls.
+/// It has failed as well when so many in a row have delivered nothing until a value was overdue. A single one usually had a relay that stalled.
 const FRUITLESS_ROUTES_MAX: u32 = 3;
 /// After a failure, a follower gets no route for as long as one lasts at least. Each failure in a row doubles that, up to this power of two.
 const PAUSE_DOUBLINGS_MAX: u32 = 8;
