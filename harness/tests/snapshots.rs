@@ -213,6 +213,7 @@ fn a_disk_without_room_for_a_snapshot_costs_the_attempt_only() {
     assert_eq!(snapshots(&files, 1).len(), 0);
     let log = log_of(&files, 1);
     assert!(log.contains("could not be written"), "{log}");
+    assert!(log.contains("raise `ulimit -f`"), "{log}");
     let temporary = files.data(1).join("snap-new.tmp");
     wait_until("what was written stays", || !temporary.exists());
 
