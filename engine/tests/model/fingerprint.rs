@@ -20,7 +20,7 @@
 //! - the ballots of recovered values, in a scope without references;
 //! - the order of durable records, where the production replay makes the same of them.
 //!
-//! Every search checks this list with the states that it has merged (`universe/twins.rs`). They may still differ in when a chosen
+//! Every search checks this list with some of the states that it has merged (`universe/twins.rs`). They may still differ in when a chosen
 //! value leaves the cache, in what they measure, and in the timers of a fetch. So the number of states depends on which of them is met
 //! first, and a field that is added here can even lower it.
 //!
