@@ -200,7 +200,8 @@ fn a_disk_without_room_for_a_snapshot_costs_the_attempt_only() {
     files.configure(&TABLES.replace("262144", "1600000"));
     let replica = files.start(1, true);
     let limit = Rlimit {
-        current: Some(200_000),
+        // A limit inside a block would cut a direct write there, which then fails as an invalid one.
+        current: Some(196 << 10),
         maximum: getrlimit(Resource::Fsize).maximum,
     };
     let before = prlimit(Some(replica.id()), Resource::Fsize, limit).expect("a limit");
