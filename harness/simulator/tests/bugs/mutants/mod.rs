@@ -131,14 +131,16 @@ impl Package {
         }
     }
 
-    /// Goes on where the last run ended, for at most so many seconds, with the modules whose names contain `wanted`.
+    /// Goes on where the last run ended, for at most so many seconds, with the modules whose names contain one of `wanted`,
+    /// which are separated by commas.
     pub fn run(&self, wanted: &str, commit: &str, seconds: u64, jobs: u64) {
         let all = self.mutants();
         println!("building {} with {} mutants", self.name, all.len());
         let (programs, unviable) = self.build(&all);
         let survey = Survey::of(&programs, &root().join(self.folder), jobs);
         let mut tally = Tally::read(self.folder);
-        let of_wanted = |numbered: &&Numbered| numbered.file.contains(wanted);
+        let of_wanted =
+            |numbered: &&Numbered| wanted.split(',').any(|part| numbered.file.contains(part));
         tally.renew(&all.iter().filter(of_wanted).collect::<Vec<_>>(), commit);
         tally.count(&all, &unviable);
         let due: VecDeque<_> = (1..)
