@@ -124,7 +124,9 @@ fn start(name: &str, config: &Config, with_snapshot: bool) {
     let data = DataDirectory::open(config.clone()).expect("it opens");
     let mut store = data.open_snapshots().expect("it opens");
     let restored = match with_snapshot {
-        true => store.restore(|_, parts| Ok(parts.map(|part| part.len()).sum::<usize>())),
+        true => store
+            .restore(|_, parts| Ok(parts.map(|part| part.len()).sum::<usize>()))
+            .expect("it can be read"),
         false => None,
     };
     let restoring = started.elapsed();

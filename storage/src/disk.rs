@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 use crate::buffer::{AlignedBuffer, PAGE_BYTES};
 use crate::directory_lock::DirectoryLock;
-use crate::retries::{TRANSIENT_PAUSE, is_full, is_out_of_handles, is_transient};
+use crate::retries::{TRANSIENT_PAUSE, is_full, is_shortage};
 
 /// A file that is written beside the log is synced after so many bytes. A sync empties the whole cache of a disk, so the log's next
 /// one would otherwise wait for all of that file (docs/decisions/89-beside-the-log.md).
@@ -85,10 +85,7 @@ fn patiently<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let started = Instant::now();
     loop {
         match call() {
-            Err(error)
-                if (is_transient(&error) || is_out_of_handles(&error))
-                    && started.elapsed() < PATIENCE =>
-            {
+            Err(error) if is_shortage(&error) && started.elapsed() < PATIENCE => {
                 std::thread::sleep(TRANSIENT_PAUSE);
             }
             done => return done,

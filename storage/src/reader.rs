@@ -14,10 +14,13 @@ use synod_engine::seams::WalRead;
 use crate::buffer::{AlignedBuffer, PAGE_BYTES};
 use crate::config::GROUP_BYTES_MAX;
 use crate::disk::{Disk, OpenMode};
+use crate::error::explain;
 use crate::format::Sequence;
 use crate::group::{self, Found};
 use crate::index::{Location, Run};
 use crate::record;
+use crate::retries::is_shortage;
+use crate::worker::Shortage;
 
 /// The most that is read with one call.
 const SPAN_BYTES_MAX: u64 = GROUP_BYTES_MAX as u64;
@@ -59,6 +62,7 @@ enum End {
     Enough,
     Trimmed,
     Damaged(String),
+    Shortage(Shortage),
 }
 
 /// The values of one job read so far.
@@ -94,7 +98,7 @@ impl<D: Disk> Reader<D> {
         }
     }
 
-    pub fn read(&mut self, job: &ReadJob) -> ReadDone {
+    pub fn read(&mut self, job: &ReadJob) -> Result<ReadDone, Shortage> {
         let mut gathered = ValueBuffer {
             values: Vec::new(),
             bytes: 0,
@@ -111,14 +115,15 @@ impl<D: Disk> Reader<D> {
         let damage = match end {
             Ok(()) | Err(End::Enough | End::Trimmed) => None,
             Err(End::Damaged(what)) => Some(what),
+            Err(End::Shortage(shortage)) => return Err(shortage),
         };
-        ReadDone {
+        Ok(ReadDone {
             read: WalRead {
                 from: job.from,
                 values: gathered.values,
             },
             damage,
-        }
+        })
     }
 
     fn read_runs(&mut self, mut runs: &[Run], gathered: &mut ValueBuffer) -> Result<(), End> {
@@ -143,6 +148,9 @@ impl<D: Disk> Reader<D> {
         let mut buffer = AlignedBuffer::new(within(last).end);
         match self.fill(first, &mut buffer) {
             Ok(()) => {}
+            Err(error) if is_shortage(&error) => {
+                return Err(End::Shortage(Shortage(self.told(first, &explain(&error)))));
+            }
             // A sector that can't be read must not cost the groups before it.
             Err(_) if first.offset < last.offset => {
                 return groups().try_for_each(|group| self.read_span(group, gathered));
@@ -211,12 +219,13 @@ impl<D: Disk> Reader<D> {
         if location.sequence < Sequence(self.live_from.load(Ordering::Acquire)) {
             return End::Trimmed;
         }
+        End::Damaged(self.told(location, &what))
+    }
+
+    fn told(&self, location: &Location, what: &str) -> String {
         let path = self.disk.path(&location.sequence.segment_name());
-        End::Damaged(format!(
-            "reading {}, offset {}: {what}",
-            path.display(),
-            location.offset
-        ))
+        let (path, offset) = (path.display(), location.offset);
+        format!("reading {path}, offset {offset}: {what}")
     }
 }
 
@@ -287,6 +296,7 @@ mod tests {
                 slots_max: 1,
                 bytes_max: 1,
             });
+            let done = done.expect("nothing is short");
             assert!(done.read.values.is_empty() && done.read.from == Slot(1));
             done.damage.is_some()
         };

@@ -42,6 +42,11 @@ pub fn is_out_of_handles(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
 }
 
+/// Whether the process or the machine lacks something for now. That says nothing about the file that was asked for.
+pub fn is_shortage(error: &io::Error) -> bool {
+    is_transient(error) || is_out_of_handles(error)
+}
+
 /// Whether the disk can't read what was asked for. Some file systems have errors of their own for a wrong checksum.
 pub fn is_unreadable(error: &io::Error) -> bool {
     let codes = [libc::EIO, libc::ENODATA, libc::EBADMSG, libc::EILSEQ];
@@ -52,7 +57,7 @@ pub fn is_unreadable(error: &io::Error) -> bool {
 
 /// Whether a new attempt from the beginning may succeed later, in cases where nothing has been promised yet.
 pub fn is_passing(error: &io::Error) -> bool {
-    is_full(error) || is_transient(error) || is_out_of_handles(error)
+    is_full(error) || is_shortage(error)
 }
 
 /// Statistics on repeated writes. Clones share them.

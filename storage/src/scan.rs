@@ -84,7 +84,7 @@ pub fn scan_snapshots(
     for (info, _) in complete {
         match SnapshotFile::open(&disk, owner, info.slot) {
             Ok(file) => files.push(file),
-            Err(error) => refused.push((info.slot, error)),
+            Err(error) => refused.push((info.slot, error.of_file()?)),
         }
     }
     Ok((files, refused))

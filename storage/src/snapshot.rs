@@ -15,6 +15,7 @@ pub mod format;
 mod joined_chunks;
 mod listing;
 mod reader;
+mod restoring;
 mod urgency;
 mod workers;
 mod writer;
@@ -35,7 +36,6 @@ use crate::metrics;
 use crate::operator_log::OperatorLog;
 use crate::signal::Signal;
 use crate::worker::Worker;
-use file::SnapshotFile;
 pub use file::{Body, Owner, SnapshotError};
 pub use format::slot_of_name;
 use format::{CHUNK_BODY, CHUNK_BYTES, CHUNK_HEAD};
@@ -114,9 +114,10 @@ impl<D: Disk> Snapshots<D> {
         signal: Option<Signal>,
     ) -> Result<Snapshots<D>, OpenError> {
         let threads = OpenError::io("starting the threads of", disk.path(""));
-        let urgency = Urgency::default();
+        let (urgency, log) = (Urgency::default(), OperatorLog::default());
+        let reports = (signal, log.clone());
         let (writer, reader) =
-            workers(&disk, owner, seed, urgency.clone(), signal).map_err(threads)?;
+            workers(&disk, owner, seed, urgency.clone(), reports).map_err(threads)?;
         let (complete, refused) = list(&disk, owner)?;
         listing::sync(&disk, &complete)?;
         let is_ahead = |(_, origin): &&(SnapshotInfo, Origin)| *origin == Origin::Ahead;
@@ -139,7 +140,7 @@ impl<D: Disk> Snapshots<D> {
             reader,
             reads: 0,
             events: VecDeque::new(),
-            log: OperatorLog::default(),
+            log,
             counts: Counts::default(),
         };
         for (slot, error) in refused {
@@ -152,44 +153,6 @@ impl<D: Disk> Snapshots<D> {
     /// Messages for the operator about unusable snapshots and other problems.
     pub fn operator_log(&self) -> OperatorLog {
         self.log.clone()
-    }
-
-    /// Restores the newest snapshot that is intact and accepted by `attempt`, and returns it with the result. If a
-    /// file is damaged, the data passed to `attempt` ends early, and the result is discarded. Unusable snapshots are
-    /// reported and no longer count as complete. This blocks, so it must be called before the event loop starts.
-    pub fn restore<T>(
-        &mut self,
-        mut attempt: impl FnMut(&SnapshotInfo, &mut Body<D>) -> Result<T, String>,
-    ) -> Option<(SnapshotInfo, T)> {
-        while let Some(info) = self.complete.last().copied() {
-            match self.restore_one(&info, &mut attempt) {
-                Ok(restored) => return Some((info, restored)),
-                Err(error) => {
-                    self.refuse(info.slot, &error);
-                    let next = match self.complete.last() {
-                        Some(older) => format!("the one of slot {} is tried", older.slot.0),
-                        None => "there is no other".to_string(),
-                    };
-                    self.log.add(format!("{error}; {next}"));
-                }
-            }
-        }
-        None
-    }
-
-    fn restore_one<T>(
-        &self,
-        info: &SnapshotInfo,
-        attempt: &mut impl FnMut(&SnapshotInfo, &mut Body<D>) -> Result<T, String>,
-    ) -> Result<T, SnapshotError> {
-        let mut body = Body::new(SnapshotFile::open(&self.disk, self.owner, info.slot)?);
-        let restored = attempt(info, &mut body);
-        // Damage is the better explanation for a rejection, and counts even without one.
-        body.finish()?;
-        restored.map_err(|why| SnapshotError::Refused {
-            path: self.disk.path(&format::name(info.slot)),
-            why,
-        })
     }
 
     fn refuse(&mut self, slot: Slot, error: &SnapshotError) {

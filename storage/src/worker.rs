@@ -1,16 +1,29 @@
 //! Runs work in the background: on a thread for real files, or within the call for the memory disk.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, channel, sync_channel};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
+use crate::operator_log::OperatorLog;
 use crate::signal::Signal;
+
+/// The delay before a job that met a shortage is repeated.
+const SHORTAGE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Processes all waiting jobs in order, and passes on one result per job.
 pub type Work<J, O> = Box<dyn FnMut(&mut Vec<J>, &mut dyn FnMut(O)) + Send>;
 
+/// A job could not be done for lack of file handles or memory. The text is for the operator.
+#[derive(Debug)]
+pub struct Shortage(pub String);
+
 pub struct Worker<J, O> {
     kind: Kind<J, O>,
+    /// Ends the wait of a [`Worker::patient`].
+    is_closing: Arc<AtomicBool>,
     /// Jobs whose results have not been taken. Each turn looks for results, and nearly always there is no job.
     open_jobs: usize,
 }
@@ -39,6 +52,7 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
             let done = VecDeque::new();
             return Ok(Worker {
                 kind: Kind::Inline { work, done },
+                is_closing: Arc::default(),
                 open_jobs: 0,
             });
         };
@@ -70,8 +84,40 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
                 done,
                 handle: Some(handle),
             },
+            is_closing: Arc::default(),
             open_jobs: 0,
         })
+    }
+
+    /// The same for jobs that can be repeated. They wait for the end of a shortage as they would for a disk that hangs, since a read
+    /// that fails is taken for damage.
+    pub fn patient(
+        name: &str,
+        jobs_max: usize,
+        (signal, log): (Option<Signal>, OperatorLog),
+        mut attempt: impl FnMut(&J) -> Result<O, Shortage> + Send + 'static,
+    ) -> std::io::Result<Worker<J, O>> {
+        let is_closing = Arc::new(AtomicBool::new(false));
+        let gives_up = is_closing.clone();
+        let mut outlast = move |job: J| {
+            let mut log = Some(&log);
+            while !gives_up.load(Ordering::Relaxed) {
+                let what = match attempt(&job) {
+                    Ok(outcome) => return Some(outcome),
+                    Err(Shortage(what)) => what,
+                };
+                if let Some(log) = log.take() {
+                    log.add(format!("{what}; this is repeated until it succeeds"));
+                }
+                std::thread::sleep(SHORTAGE_PAUSE);
+            }
+            None
+        };
+        let work: Work<J, O> =
+            Box::new(move |jobs, done| jobs.drain(..).filter_map(&mut outlast).for_each(done));
+        let mut worker = Worker::new(name, jobs_max, signal, work)?;
+        worker.is_closing = is_closing;
+        Ok(worker)
     }
 
     /// Never blocks. The queue is large enough for every correct caller.
@@ -117,6 +163,7 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
 impl<J, O> Drop for Worker<J, O> {
     /// Waits for the thread, so that nothing accesses the directory after it has been unlocked.
     fn drop(&mut self) {
+        self.is_closing.store(true, Ordering::Relaxed);
         if let Kind::Thread { jobs, handle, .. } = &mut self.kind {
             drop(jobs.take());
             if let Some(handle) = handle.take() {
@@ -124,5 +171,27 @@ impl<J, O> Drop for Worker<J, O> {
                 let _ = handle.join();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortage_is_told_once_and_does_not_keep_a_worker_from_ending() {
+        let (log, (tried, tries)) = (OperatorLog::default(), sync_channel(3));
+        let lacking = move |(): &()| {
+            let _ = tried.try_send(());
+            Err::<(), _>(Shortage("no handle".to_owned()))
+        };
+        let reports = (Some(Signal::new().unwrap()), log.clone());
+        let mut worker = Worker::patient("test", 1, reports, lacking).unwrap();
+        worker.start(());
+        assert_eq!(tries.iter().take(3).count(), 3);
+        assert!(worker.take().is_none());
+        drop(worker);
+        let told = ["no handle; this is repeated until it succeeds"];
+        assert_eq!(log.take(), told);
     }
 }

@@ -259,6 +259,18 @@ fn a_read_goes_through_segments() {
 }
 
 #[test]
+fn a_read_that_gets_no_file_handle_waits_and_finds_no_damage() {
+    let (disk, mut wal, mut history) = held();
+    history.append(&mut wal, accepted(1, 100));
+    wal.submit();
+    wal.backend_mut().complete(0);
+    wal.durable().unwrap();
+    disk.refuse_opening(&[libc::ENFILE, libc::EMFILE]);
+    assert_eq!(read(&mut wal, 1, 1, 1 << 20).values, [value(1, 100)]);
+    assert_eq!(counter(&wal, metrics::WAL_READS_DAMAGED), 0);
+}
+
+#[test]
 fn the_index_forgets_what_a_trim_dropped() {
     let (_, mut wal, mut history) = held();
     let append = |wal: &mut MemoryWal, history: &mut History, record| {

@@ -55,6 +55,7 @@ fn write(store: &mut FileSnapshots, slot: u64, body: &Bytes) {
 
 fn restored(store: &mut FileSnapshots) -> Option<(Slot, bool)> {
     let found = store.restore(|_, parts| Ok(parts.collect::<Vec<_>>().concat()));
+    let found = found.expect("it can be read");
     found.map(|(info, whole)| (info.slot, whole == body(whole.len())))
 }
 

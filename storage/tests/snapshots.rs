@@ -247,11 +247,11 @@ fn what_the_engine_refuses_is_not_used_either() {
         Slot(20) => Err("it is of body version 9".to_string()),
         slot => Ok(slot),
     });
-    assert_eq!(found.map(|(_, slot)| slot), Some(Slot(10)));
+    assert_eq!(found.unwrap().map(|(_, slot)| slot), Some(Slot(10)));
     let notes = store.operator_log().take();
     assert!(notes.len() == 1 && notes[0].contains("body version 9; the one of slot 10 is tried"));
     let none = store.restore(|_, _| Err::<(), _>("no".to_string()));
-    assert!(none.is_none() && store.complete().is_empty());
+    assert!(none.unwrap().is_none() && store.complete().is_empty());
     let notes = store.operator_log().take();
     assert!(notes[0].ends_with("there is no other"), "{notes:?}");
 }
@@ -260,15 +260,51 @@ fn what_the_engine_refuses_is_not_used_either() {
 fn one_that_was_refused_is_removed_as_soon_as_there_is_a_newer_one() {
     let (disk, _) = two();
     let mut store = store(&disk);
-    store.restore(|info, _| {
+    let found = store.restore(|info, _| {
         (info.slot != Slot(20))
             .then_some(())
             .ok_or("no".to_string())
     });
+    assert!(found.is_ok());
     write(&mut store, 30, b"newer");
     store.drop_below(Slot(10));
     let files = disk.list().unwrap().into_iter().map(|(file, _)| file);
     assert_eq!(Vec::from_iter(files), [name(Slot(10)), name(Slot(30))]);
+}
+
+#[test]
+fn a_start_that_lacks_handles_memory_or_permission_fails_and_gives_up_no_snapshot() {
+    for code in [libc::EMFILE, libc::ENFILE, libc::ENOMEM, libc::EACCES] {
+        let (disk, [_, newer]) = two();
+        disk.refuse_opening(&[code]);
+        let refused = Snapshots::open(disk.clone(), OWNER, 7, None).err();
+        let said = refused.expect("it went on without one").to_string();
+        assert!(said.contains(&name(Slot(10))), "{said}");
+        let mut store = store(&disk);
+        disk.refuse_opening(&[code]);
+        assert!(store.restore(|_, _| Ok(())).is_err(), "error {code}");
+        assert!(restored(&mut store) == Some((20, newer)), "error {code}");
+    }
+    let (disk, [older, _]) = two();
+    let mut store = store(&disk);
+    disk.refuse_opening(&[libc::EIO]);
+    assert!(restored(&mut store) == Some((10, older)));
+}
+
+#[test]
+fn a_read_for_a_peer_waits_for_a_file_handle() {
+    let (disk, [_, newer]) = two();
+    let mut store = store(&disk);
+    disk.refuse_opening(&[libc::EMFILE, libc::ENOMEM]);
+    assert!(store.read(Slot(20), 0, 10));
+    let read = SnapshotEvent::Read {
+        slot: Slot(20),
+        offset: 0,
+        bytes: Bytes::copy_from_slice(&newer[..10]),
+    };
+    assert_eq!((store.poll(), store.complete().len()), (Some(read), 2));
+    let notes = store.operator_log().take();
+    assert!(notes.len() == 1 && notes[0].contains("`ulimit -n`"));
 }
 
 /// Files of others and of other builds are told, not used, and not touched.

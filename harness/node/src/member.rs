@@ -176,6 +176,7 @@ fn read_disk<M: StateMachine>(
     for note in snapshots.operator_log().take() {
         tracing::warn!("{note}");
     }
+    let restored = restored.map_err(|error| unusable(&error, ""))?;
     let lacks_snapshot = restored.is_none() && data.is_restored();
     let mut engine = Config {
         value_bytes_max,

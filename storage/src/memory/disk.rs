@@ -41,6 +41,8 @@ struct State {
     /// Changes to the directory since its last sync.
     name_changes: Vec<NameChange>,
     faults: VecDeque<Fault>,
+    /// The error codes of the next attempts to open a file.
+    refusals: VecDeque<i32>,
     /// The number of modifying calls so far.
     changes: u64,
     bytes_read: u64,
@@ -93,6 +95,11 @@ impl MemoryDisk {
     /// Injects a fault into each of the next modifying calls.
     pub fn inject(&self, faults: &[Fault]) {
         self.state().faults.extend(faults);
+    }
+
+    /// The next attempts to open a file fail with these error codes.
+    pub fn refuse_opening(&self, codes: &[i32]) {
+        self.state().refusals.extend(codes);
     }
 
     /// The number of modifying calls so far.
@@ -348,6 +355,9 @@ impl Disk for MemoryDisk {
 
     fn open(&self, name: &str, mode: OpenMode) -> io::Result<MemoryFile> {
         let mut state = self.state();
+        if let Some(code) = state.refusals.pop_front() {
+            return Err(io::Error::from_raw_os_error(code));
+        }
         match mode {
             OpenMode::Read
             | OpenMode::ReadSegment

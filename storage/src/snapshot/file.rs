@@ -1,5 +1,6 @@
 //! Reads and checks complete snapshot files.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use bytes::Bytes;
@@ -13,7 +14,9 @@ use super::format::{
 };
 use crate::buffer::AlignedBuffer;
 use crate::disk::{Disk, OpenMode};
+use crate::error::{OpenError, explain};
 use crate::format::{HeaderError, PAGE};
+use crate::retries::is_shortage;
 
 /// The replica that owns the snapshots in a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +58,7 @@ pub enum SnapshotError {
         found: ReplicaId,
         expected: ReplicaId,
     },
-    #[error("reading the snapshot {} failed: {source}", path.display())]
+    #[error("reading the snapshot {} failed: {}", path.display(), explain(source))]
     Io {
         path: PathBuf,
         source: std::io::Error,
@@ -65,6 +68,21 @@ pub enum SnapshotError {
 }
 
 impl SnapshotError {
+    /// This error, if the file is to blame for it.
+    ///
+    /// # Errors
+    /// The process lacks file handles, memory or permission. The file may be intact, so nobody may go on as if it were lost.
+    pub fn of_file(self) -> Result<SnapshotError, OpenError> {
+        match self {
+            SnapshotError::Io { path, source }
+                if is_shortage(&source) || source.kind() == ErrorKind::PermissionDenied =>
+            {
+                Err(OpenError::io("reading the snapshot", path)(source))
+            }
+            error => Ok(error),
+        }
+    }
+
     /// Whether the file belongs to this replica but is useless to it, so that it can be deleted once there are
     /// newer ones.
     pub fn is_waste(&self) -> bool {

@@ -25,7 +25,7 @@ pub fn list<D: Disk>(disk: &D, owner: Owner) -> Result<(CompleteSnapshots, Refus
     for slot in files.iter().filter_map(|(name, _)| slot_of_name(name)) {
         match SnapshotFile::open(disk, owner, slot) {
             Ok(file) => complete.push((file.info(), file.origin())),
-            Err(error) => refused.push((slot, error)),
+            Err(error) => refused.push((slot, error.of_file()?)),
         }
     }
     complete.sort_by_key(|(info, _)| info.slot);

@@ -5,6 +5,8 @@ use synod_engine::message::SnapshotInfo;
 
 use super::file::{Owner, SnapshotError, SnapshotFile};
 use crate::disk::Disk;
+use crate::retries::is_shortage;
+use crate::worker::Shortage;
 
 pub struct ReadJob {
     pub info: SnapshotInfo,
@@ -35,21 +37,25 @@ impl<D: Disk> Reader<D> {
         }
     }
 
-    pub fn run(&mut self, job: &ReadJob) -> ReadDone {
+    pub fn run(&mut self, job: &ReadJob) -> Result<ReadDone, Shortage> {
         let last = self.last.take().filter(|(info, _)| *info == job.info);
         let mut chunk = last.map(|(_, chunk)| chunk);
-        let outcome = self
-            .read(job, &mut chunk)
-            .map_err(|error| error.to_string());
+        let outcome = self.read(job, &mut chunk);
+        if let Err(error @ SnapshotError::Io { source, .. }) = &outcome
+            && is_shortage(source)
+        {
+            return Err(Shortage(error.to_string()));
+        }
+        let outcome = outcome.map_err(|error| error.to_string());
         let goes_on = |bytes: &Bytes| job.offset + (bytes.len() as u64) < job.info.bytes;
         if outcome.as_ref().is_ok_and(goes_on) {
             self.last = chunk.map(|chunk| (job.info, chunk));
         }
-        ReadDone {
+        Ok(ReadDone {
             info: job.info,
             offset: job.offset,
             outcome,
-        }
+        })
     }
 
     fn read(

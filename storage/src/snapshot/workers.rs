@@ -8,6 +8,7 @@ use super::writer::{Job, Outcome, Writer};
 use super::{Owner, WRITER_JOBS_MAX};
 use crate::config::SNAPSHOT_READS_MAX;
 use crate::disk::Disk;
+use crate::operator_log::OperatorLog;
 use crate::signal::Signal;
 use crate::worker::Worker;
 
@@ -19,7 +20,7 @@ pub fn workers<D: Disk>(
     owner: Owner,
     seed: u64,
     urgency: Urgency,
-    signal: Option<Signal>,
+    (signal, log): (Option<Signal>, OperatorLog),
 ) -> io::Result<Workers> {
     let mut writer = Writer::new(disk.clone(), owner, seed, signal.is_some(), urgency);
     let mut reader = Reader::new(disk.clone(), owner);
@@ -29,11 +30,11 @@ pub fn workers<D: Disk>(
         signal.clone(),
         Box::new(move |jobs, done| jobs.drain(..).for_each(|job| done(writer.run(job)))),
     )?;
-    let reader = Worker::new(
+    let reader = Worker::patient(
         "snapshot-reader",
         SNAPSHOT_READS_MAX,
-        signal,
-        Box::new(move |jobs, done| jobs.drain(..).for_each(|job| done(reader.run(&job)))),
+        (signal, log),
+        move |job| reader.run(job),
     )?;
     Ok((writer, reader))
 }

@@ -119,11 +119,11 @@ impl<B: Backend> WalCore<B> {
             log.clone(),
         )?;
         let mut reader = Reader::new(disk, segments.live_from());
-        let reader = Worker::new(
+        let reader = Worker::patient(
             "wal-reader",
             READS_IN_FLIGHT_MAX,
-            signal,
-            Box::new(move |jobs, done| jobs.drain(..).for_each(|job| done(reader.read(&job)))),
+            (signal, log.clone()),
+            move |job| reader.read(job),
         )?;
         let last_used = recovered.segments.last();
         Ok(WalCore {

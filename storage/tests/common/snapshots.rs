@@ -75,6 +75,7 @@ pub fn restored(store: &mut Store) -> Option<(u64, Vec<u8>)> {
         let whole: Vec<Bytes> = parts.collect();
         Ok(whole.concat())
     });
+    let found = found.expect("it can be read");
     found.map(|(info, whole)| (info.slot.0, whole))
 }
 
