@@ -197,7 +197,10 @@ fn snapshot_problems(report: &ScanReport, directory: &Path) -> anyhow::Result<Ve
         body.by_ref().for_each(drop);
         match body.finish() {
             Ok(()) => covered = slot.0,
-            Err(error) => problems.push(error.to_string()),
+            Err(error) => {
+                let damage = error.of_file().map_err(|it| classify(it, directory))?;
+                problems.push(damage.to_string());
+            }
         }
     }
     let first = lowest_kept(report);
@@ -328,7 +331,7 @@ fn describe(report: &ScanReport, census: &Census) -> Value {
     })
 }
 
-/// Naming a wrong directory is the caller's mistake; damage is a failed check.
+/// Only damage is a failed check. A wrong directory or a limit of this process is for the caller to correct.
 fn classify(error: OpenError, directory: &Path) -> anyhow::Error {
     match &error {
         OpenError::NotADirectory { .. } | OpenError::NotInitialised { .. } => usage(format!(
@@ -338,10 +341,32 @@ fn classify(error: OpenError, directory: &Path) -> anyhow::Error {
             usage(error)
         }
         OpenError::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied => {
-            usage(format!("{error}; run this as the user of the replica"))
+            usage(format!("{error}, or run this as the user of the replica"))
+        }
+        OpenError::Io { .. } if !error.is_disk_failure() => {
+            usage(format!("the check is incomplete: {error}"))
         }
         _ => Err::<(), _>(error)
             .with_context(|| format!("{}: damaged", directory.display()))
             .expect_err("an error stays one"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+    use synod_process::failure::{describe, exit_code};
+
+    use super::*;
+
+    #[test]
+    fn a_log_is_not_called_damaged_because_of_a_limit() {
+        for errno in [Errno::MFILE, Errno::NOMEM, Errno::ACCESS, Errno::IO] {
+            let error = OpenError::io("reading", "data".into())(errno.into());
+            let error = classify(error, Path::new("data"));
+            let (said, is_damage) = (describe(&error), errno == Errno::IO);
+            assert_eq!(said.contains("damaged"), is_damage, "{said}");
+            assert_eq!(exit_code(&error) == 1, is_damage, "{said}");
+        }
     }
 }

@@ -200,8 +200,8 @@ fn a_disk_without_room_for_a_snapshot_costs_the_attempt_only() {
     files.configure(&TABLES.replace("262144", "1600000"));
     let replica = files.start(1, true);
     let limit = Rlimit {
-        // A limit inside a block would cut a direct write there, which then fails as an invalid one.
-        current: Some(196 << 10),
+        // This is inside a block, so a direct write is cut there and fails as an invalid one.
+        current: Some(200_000),
         maximum: getrlimit(Resource::Fsize).maximum,
     };
     let before = prlimit(Some(replica.id()), Resource::Fsize, limit).expect("a limit");

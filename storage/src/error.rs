@@ -4,7 +4,11 @@
 use std::io;
 use std::path::PathBuf;
 
+use rustix::process::{Resource, getrlimit};
 use synod_engine::ids::{ClusterId, Lsn, MachineName, ReplicaId, Slot};
+
+use crate::format::PAGE;
+use crate::retries::{is_full, is_shortage, is_unreadable};
 
 /// What to do with a data directory that may have lost promises. A copy would have lost them too.
 pub const READMISSION: &str = "if other replicas have the data, remove the directory and start this one with `--readmit`; \
@@ -17,11 +21,7 @@ pub const READMISSION: &str = "if other replicas have the data, remove the direc
 )]
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    #[error(
-        "{what} {} failed: {source}; {}",
-        path.display(),
-        remedy(source).unwrap_or("check that the disk has room and the process may write there")
-    )]
+    #[error("{what} {} failed: {}{}", path.display(), explain(source), advice(source))]
     Io {
         what: &'static str,
         path: PathBuf,
@@ -144,9 +144,20 @@ impl OpenError {
     pub fn io(what: &'static str, path: PathBuf) -> impl FnOnce(io::Error) -> OpenError {
         move |source| OpenError::Io { what, path, source }
     }
+
+    /// Whether the process or the machine lacks something for now, so that another attempt may succeed.
+    pub fn is_shortage(&self) -> bool {
+        matches!(self, OpenError::Io { source, .. } if is_shortage(source))
+    }
+
+    /// Whether the disk or its file system has failed.
+    pub fn is_disk_failure(&self) -> bool {
+        matches!(self, OpenError::Io { source, .. }
+            if is_unreadable(source) || source.raw_os_error() == Some(libc::EUCLEAN))
+    }
 }
 
-/// An error of the system, followed by its remedy if it comes from a limit of the process.
+/// An error of the system, followed by its remedy if it comes from a limit of the process or the machine.
 pub(crate) fn explain(error: &io::Error) -> String {
     match remedy(error) {
         Some(remedy) => format!("{error}; {remedy}"),
@@ -156,10 +167,30 @@ pub(crate) fn explain(error: &io::Error) -> String {
 
 /// The system's words for these errors send an operator to the disk, where nothing is wrong.
 fn remedy(error: &io::Error) -> Option<&'static str> {
+    const FILE_SIZE: &str = "raise `ulimit -f`, or `LimitFSIZE=` in the unit";
+    let is_within_page = |bytes: u64| !bytes.is_multiple_of(PAGE as u64);
     match error.raw_os_error()? {
-        libc::EFBIG => Some("raise `ulimit -f`, or `LimitFSIZE=` in the unit"),
+        libc::EFBIG => Some(FILE_SIZE),
+        // The kernel shortens a direct write to the limit, and then refuses its length.
+        libc::EINVAL if (getrlimit(Resource::Fsize).current).is_some_and(is_within_page) => {
+            Some(FILE_SIZE)
+        }
         libc::EMFILE => Some("raise `ulimit -n`, or `LimitNOFILE=` in the unit"),
+        libc::ENFILE => Some("raise `sysctl fs.file-max`"),
+        libc::ENOMEM => Some("free some memory, or raise `MemoryMax=` in the unit"),
         _ => None,
+    }
+}
+
+/// What to look at if the cause is the directory.
+fn advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        _ if is_full(error) => "; make room on that disk",
+        io::ErrorKind::PermissionDenied => "; check its owner and its permissions",
+        io::ErrorKind::ReadOnlyFilesystem => {
+            "; look at its mount, and at `ReadWritePaths=` in the unit"
+        }
+        _ => "",
     }
 }
 
@@ -168,17 +199,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_of_the_process_is_named_instead_of_the_disk() {
-        for (code, remedy, is_limit) in [
-            (libc::EFBIG, "`ulimit -f`", true),
-            (libc::EMFILE, "`ulimit -n`", true),
-            (libc::ENOSPC, "check that the disk has room", false),
+    fn each_cause_has_its_own_remedy_or_none() {
+        for (code, remedy) in [
+            (libc::EFBIG, "`ulimit -f`"),
+            (libc::EMFILE, "`ulimit -n`"),
+            (libc::ENFILE, "fs.file-max"),
+            (libc::ENOMEM, "free some memory"),
+            (libc::ENOSPC, "make room"),
+            (libc::EACCES, "its permissions"),
+            (libc::EROFS, "its mount"),
+            (libc::EIO, ""),
         ] {
             let source = io::Error::from_raw_os_error(code);
-            assert_eq!(explain(&source).contains(remedy), is_limit, "{source}");
             let said = OpenError::io("preparing", "wal".into())(source).to_string();
+            let remedies = usize::from(!remedy.is_empty());
             assert!(said.contains(remedy), "{said}");
-            assert_eq!(said.contains("the disk"), !is_limit, "{said}");
+            assert_eq!(said.matches(';').count(), remedies, "{said}");
         }
     }
 }

@@ -116,14 +116,12 @@ pub fn save(directory: &Path, file: &Path) -> anyhow::Result<Label> {
 /// Makes the data directory of the first replica of a new cluster from such a file.
 pub fn restore(file: &Path, config: &Path) -> anyhow::Result<Label> {
     let name = file.display();
-    let open =
-        File::open(file).map_err(|error| usage(format!("{name}: cannot be read: {error}")))?;
-    let mut open = BufReader::new(open);
-    let mut line = String::new();
-    let read = open.by_ref().take(LINE_BYTES_MAX).read_line(&mut line);
-    let label = read
-        .ok()
-        .and_then(|_| Label::parse(&line))
+    let cannot = |error| usage(format!("{name}: cannot be read: {error}"));
+    let mut open = BufReader::new(File::open(file).map_err(cannot)?);
+    let mut line = Vec::new();
+    let mut start = open.by_ref().take(LINE_BYTES_MAX);
+    start.read_until(b'\n', &mut line).map_err(cannot)?;
+    let label = Label::parse(&String::from_utf8_lossy(&line))
         .ok_or_else(|| usage(format!("{name}: this is no file of `synod snapshot save`")))?;
     let config = ReplicaConfig::read_file(config, &label.machine)?;
     check(&label, &config)?;

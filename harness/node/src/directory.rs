@@ -2,7 +2,6 @@
 
 use std::net::TcpListener;
 
-use rustix::io::Errno;
 use synod_engine::config::BATCH_BYTES_CEILING;
 use synod_engine::ids::{Incarnation, ReplicaId, ReplicaSet};
 use synod_process::failure::{DiskFailed, usage};
@@ -144,14 +143,15 @@ fn refused(error: &OpenError, flag: &str) -> anyhow::Error {
     unusable(error, &remedy(error, flag))
 }
 
-/// A disk that fails has its own exit code, at a start as at any other time.
+/// A disk that fails has its own exit code, at a start as at any other time. Only after a shortage may a service manager try again.
 pub fn unusable(error: &OpenError, remedy: &str) -> anyhow::Error {
     let text = format!("{error}{remedy}");
-    match error {
-        OpenError::Io { source, .. } if Errno::from_io_error(source) == Some(Errno::IO) => {
-            DiskFailed(text).into()
-        }
-        _ => usage(text),
+    if error.is_disk_failure() {
+        DiskFailed(text).into()
+    } else if error.is_shortage() {
+        anyhow::Error::msg(text)
+    } else {
+        usage(text)
     }
 }
 
@@ -199,4 +199,28 @@ pub(crate) fn lacks_backup(config: &ReplicaConfig) -> anyhow::Error {
          or restore another backup into an empty directory",
         config.storage.directory.display()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+    use synod_process::failure::exit_code;
+
+    use super::*;
+
+    #[test]
+    fn a_start_is_only_worth_repeating_after_a_shortage() {
+        for (errno, expected) in [
+            (Errno::NOMEM, 1),
+            (Errno::NFILE, 1),
+            (Errno::ACCESS, 2),
+            (Errno::NOSPC, 2),
+            (Errno::IO, 3),
+            (Errno::BADMSG, 3),
+            (Errno::UCLEAN, 3),
+        ] {
+            let error = OpenError::io("reading", "data".into())(errno.into());
+            assert_eq!(exit_code(&unusable(&error, "")), expected, "{error}");
+        }
+    }
 }

@@ -85,7 +85,10 @@ fn each(
         let mut body = Body::new(file);
         let content = snapshot_body::read(machine, &mut body);
         // Damage explains a refusal better than the content can.
-        let whole = body.finish().map_err(anyhow::Error::from);
+        let whole = match body.finish() {
+            Ok(()) => Ok(()),
+            Err(error) => Err(anyhow::Error::from(error.of_file()?)),
+        };
         let content = match whole.and(content) {
             Err(_) if damage => continue,
             content => {
