@@ -337,9 +337,10 @@ fn classify(error: OpenError, directory: &Path) -> anyhow::Error {
         OpenError::NotADirectory { .. } | OpenError::NotInitialised { .. } => usage(format!(
             "{error}; name the data directory of a replica (`data` in its configuration)"
         )),
-        OpenError::Locked { .. } | OpenError::Version { .. } | OpenError::NewerFormat { .. } => {
-            usage(error)
-        }
+        OpenError::Locked { .. }
+        | OpenError::Link { .. }
+        | OpenError::Version { .. }
+        | OpenError::NewerFormat { .. } => usage(error),
         OpenError::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied => {
             usage(format!("{error}, or run this as the user of the replica"))
         }

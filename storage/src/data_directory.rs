@@ -16,10 +16,10 @@ use crate::directory_lock::DirectoryLock;
 use crate::disk::{Disk, RealDisk};
 use crate::error::OpenError;
 use crate::file_system::overwrite_in_place;
-use crate::format::Identity;
+use crate::format::{Identity, Sequence};
 use crate::signal::Signal;
 use crate::snapshot::format::CHUNK_BYTES;
-use crate::snapshot::{Owner, Snapshots};
+use crate::snapshot::{Owner, Snapshots, slot_of_name};
 
 /// The snapshots of a data directory.
 pub type FileSnapshots = Snapshots<RealDisk>;
@@ -174,7 +174,7 @@ fn make(
 /// Distinguishes a missing path from one that is not a directory. A missing directory counts as not initialised.
 fn check_directory(directory: &Path) -> Result<(), OpenError> {
     if directory.is_dir() {
-        return Ok(());
+        return refuse_links(directory);
     }
     let path = directory.to_path_buf();
     match std::fs::metadata(directory) {
@@ -184,6 +184,19 @@ fn check_directory(directory: &Path) -> Result<(), OpenError> {
         }
         Err(error) => Err(OpenError::io("opening", path)(error)),
     }
+}
+
+/// Only regular files are listed. A segment or snapshot that was moved to another disk and linked back would count as lost.
+fn refuse_links(directory: &Path) -> Result<(), OpenError> {
+    let is_ours =
+        |name: &str| Sequence::of_segment_name(name).is_some() || slot_of_name(name).is_some();
+    // If it can't be listed, the next step says why.
+    let mut items = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let link = items.find(|item| {
+        item.file_type().is_ok_and(|kind| kind.is_symlink())
+            && item.file_name().to_str().is_some_and(is_ours)
+    });
+    link.map_or(Ok(()), |link| Err(OpenError::Link { path: link.path() }))
 }
 
 /// Creates a directory and its parents. Their names must also survive a power failure, and each is an entry of its

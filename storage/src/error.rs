@@ -29,6 +29,11 @@ pub enum OpenError {
     },
     #[error("{} is not a directory", path.display())]
     NotADirectory { path: PathBuf },
+    #[error(
+        "{} is a symbolic link, which a data directory can't hold; put the file itself there, or move the whole directory",
+        path.display()
+    )]
+    Link { path: PathBuf },
     #[error("{} holds no WAL", path.display())]
     NotInitialised { path: PathBuf },
     #[error("{} is initialised already", path.display())]

@@ -1,5 +1,6 @@
 //! Real files: a directory is locked, its snapshots come back, and its WAL goes on above them.
 
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,6 +9,7 @@ use bytes::Bytes;
 use synod_engine::ids::{ClusterId, ReplicaId, Slot};
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore, Wal};
 use synod_storage::disk::{Disk, OpenMode, RealDisk};
+use synod_storage::format::Sequence;
 use synod_storage::metrics;
 use synod_storage::snapshot::format::name;
 use synod_storage::{BackendChoice, Config, DataDirectory, FileSnapshots, OpenError, init, open};
@@ -238,4 +240,21 @@ fn a_listing_does_not_mind_files_that_come_and_go() {
         stop.store(true, Ordering::Relaxed);
         listed.unwrap();
     });
+}
+
+#[test]
+fn a_segment_that_was_moved_and_linked_back_is_not_taken_for_lost() {
+    let directory = directory();
+    let config = config(directory.path());
+    init(&config).unwrap();
+    let segment = config.directory.join(Sequence(1).segment_name());
+    let elsewhere = directory.path().join("moved");
+    std::fs::rename(&segment, &elsewhere).unwrap();
+    symlink(&elsewhere, &segment).unwrap();
+    let refused = DataDirectory::open(config.clone()).err();
+    let is_named = matches!(&refused, Some(OpenError::Link { path }) if *path == segment);
+    assert!(is_named, "{refused:?}");
+    std::fs::rename(&elsewhere, &segment).unwrap();
+    symlink(&elsewhere, config.directory.join("notes")).unwrap();
+    assert!(DataDirectory::open(config).is_ok());
 }

@@ -187,6 +187,7 @@ fn remedy(error: &OpenError, flag: &str) -> String {
         | OpenError::CutShort { .. }
         | OpenError::Damaged { .. }
         | OpenError::NewerFormat { .. }
+        | OpenError::Link { .. }
         | OpenError::Uring(_) => String::new(),
     }
 }
