@@ -54,9 +54,12 @@ impl Replica {
 
     /// Only the leader itself can raise a promise, or show that it is alive.
     pub(super) fn on_relayed(&mut self, now: Time, from: ReplicaId, it: Accept, out: &mut Output) {
-        if self.follows(it.ballot) {
-            // The two have changed places.
-            self.relaying.take_if(|relaying| relaying.asked.to == from);
+        if !self.follows(it.ballot) {
+            return;
+        }
+        // The two have changed places. An earlier slot is from before they did so the other way round.
+        (self.relaying).take_if(|Relaying { asked, .. }| asked.to == from && it.slot >= asked.from);
+        if self.acceptor.takes_relayed(&it, self.slots.commit_index()) {
             self.on_accept(now, from, it, out);
         }
     }

@@ -11,6 +11,7 @@ use synod_engine::seams::RoundTrip;
 
 use super::one::{MS, One, accepted, config, heartbeat, promise, request, set};
 
+mod blame;
 mod followers;
 
 const US: u64 = 1_000;

@@ -70,6 +70,8 @@ pub struct Obstacles {
     fruitless_routes: u32,
     failures: u32,
     paused_until: Time,
+    /// When a route last failed for which it was the relay. Either of the two may have been the cause.
+    failed_as_relay_at: Time,
 }
 
 impl Leader {
@@ -111,13 +113,14 @@ impl Leader {
                 && peer.lag.lacked_ns() == 0
         });
         let mut found = idle.filter_map(|(index, peer)| {
-            let relay = self.peers.iter().find(|relay| {
+            let relays = self.peers.iter().filter(|relay| {
                 is_fit(relay)
                     && voters.contains(relay.replica)
                     && !is_taken(relay.replica)
                     && relay.obstacles.heard.contains(peer.replica)
                     && peer.obstacles.heard.contains(relay.replica)
-            })?;
+            });
+            let relay = relays.min_by_key(|relay| relay.obstacles.failed_as_relay_at)?;
             Some((index, relay.replica))
         });
         found.next()
@@ -131,21 +134,44 @@ impl Leader {
         config: &Config,
         out: &mut Output,
     ) -> bool {
-        let (Some(thrift), Some(_)) = (&mut self.thrift, self.routes.ends_at) else {
+        let (Some(thrift), Some(_)) = (&self.thrift, self.routes.ends_at) else {
             return false;
         };
         let oldest = self.in_flight.front();
         if oldest.is_some_and(|open| now.since(open.proposed_at) > thrift.overdue_ns()) {
-            for peer in &mut self.peers {
-                self.routes.failures += u64::from(peer.review_short_route(now, config));
-            }
+            self.review_routes(now, |peer| peer.review_short_route(now, config));
             self.end_routes(now);
             return true;
         }
+        self.review_routes(now, |peer| peer.review_route(now, slots, config));
+        self.ask_relays(now, slots, config, out);
+        if self.routed().is_empty() {
+            self.routes.ends_at = None;
+        }
+        false
+    }
+
+    /// `review` is called for each follower with a route, and returns whether that has failed.
+    fn review_routes(&mut self, now: Time, mut review: impl FnMut(&mut Peer) -> bool) {
+        for index in 0..self.peers.len() {
+            if let Some(via) = self.peers[index].via()
+                && review(&mut self.peers[index])
+            {
+                self.routes.failures += 1;
+                if let Some(relay) = self.peer_mut(via) {
+                    relay.obstacles.failed_as_relay_at = now;
+                }
+            }
+        }
+    }
+
+    fn ask_relays(&mut self, now: Time, slots: &Slots, config: &Config, out: &mut Output) {
+        let Some(thrift) = &mut self.thrift else {
+            return;
+        };
         // The question then travels with the new value, and the relay sends while it waits for its disk.
         let has_proposed = (self.in_flight.back()).is_some_and(|open| open.proposed_at == now);
         for peer in &mut self.peers {
-            self.routes.failures += u64::from(peer.review_route(now, slots, config));
             if let Some(route) = peer.route
                 && let through = route.through(slots.commit_index(), &self.tally)
                 && let Some(from) =
@@ -161,10 +187,6 @@ impl Leader {
                 out.send(route.via, Message::Relay(relay));
             }
         }
-        if self.routed().is_empty() {
-            self.routes.ends_at = None;
-        }
-        false
     }
 
     /// When [`Leader::serve_routes`] has something to do although nothing arrives.
@@ -187,10 +209,9 @@ impl Leader {
 
     /// Somebody waits for what these followers hold, and will probably do so again.
     pub(super) fn pause_routes(&mut self, now: Time, awaited: ReplicaSet, config: &Config) {
-        let until = now.plus(life_ns_min(config));
         for peer in &mut self.peers {
             if awaited.contains(peer.replica) {
-                peer.obstacles.paused_until = peer.obstacles.paused_until.max(until);
+                peer.obstacles.pause(now, config);
                 peer.end_route(now);
             }
         }
@@ -230,6 +251,10 @@ impl Route {
 }
 
 impl Obstacles {
+    fn pause(&mut self, now: Time, config: &Config) {
+        self.paused_until = self.paused_until.max(now.plus(life_ns_min(config)));
+    }
+
     fn note_failure(&mut self, now: Time, config: &Config) {
         if now.since(self.paused_until) > FORGIVEN_HEARTBEATS * config.timers.heartbeat_ns {
             self.failures = 0;
@@ -252,15 +277,17 @@ impl Peer {
             return false;
         };
         let heartbeat_ns = config.timers.heartbeat_ns;
-        let has_failed = route.is_broken
-            || self.lag.lacked_ns() > LATE_HEARTBEATS * heartbeat_ns
-            || self.next < slots.base();
+        let is_late =
+            self.lag.lacked_ns() > LATE_HEARTBEATS * heartbeat_ns || self.next < slots.base();
+        let has_failed = route.is_broken || is_late && self.has_all_before(&route);
         // The relay is about to forget it.
         let is_idle = now.since(route.asked_at) > KEPT_HEARTBEATS / 2 * heartbeat_ns;
         if has_failed {
             self.obstacles.note_failure(now, config);
+        } else if is_late {
+            self.obstacles.pause(now, config);
         }
-        if has_failed || is_idle || !self.is_streaming() {
+        if has_failed || is_late || is_idle || !self.is_streaming() {
             self.end_route(now);
         }
         has_failed
@@ -295,10 +322,13 @@ impl Peer {
     /// Whether its next value is not beyond `through`, has room, and cannot overtake one that was sent directly.
     fn can_be_relayed(&self, through: Slot, config: &Config) -> bool {
         self.route.is_some_and(|route| {
-            self.first_unacknowledged() >= route.first
-                && self.next <= through
-                && self.has_room(config)
+            self.has_all_before(&route) && self.next <= through && self.has_room(config)
         })
+    }
+
+    /// Whether it has acknowledged all values that were sent directly. Until then, the relay is not to blame for a lag.
+    fn has_all_before(&self, route: &Route) -> bool {
+        self.first_unacknowledged() >= route.first
     }
 
     /// Counts the values that are due as sent, and returns the first of their slots. A new route begins without any, so that the relay keeps them.

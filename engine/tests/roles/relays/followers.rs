@@ -70,30 +70,72 @@ fn questions_of_one_turn_are_answered_together_and_no_value_twice() {
     assert_eq!(one.receive(2, question(1, 3, 1)).len(), 3);
 }
 
+/// The first slot that a follower still has after 2 MB of values, which come `ms` after these messages.
+fn first_in_memory(messages: &[(u8, Message)], ms: u64) -> Option<u64> {
+    let mut one = with_values(&["a"]);
+    for (from, message) in messages {
+        one.receive(*from, message.clone());
+    }
+    for _ in 0..2 {
+        one.at(ms).receive(2, leading(leader(), 1));
+        one.receive(3, heartbeat(leader(), HeartbeatRole::Follower, 1));
+    }
+    for slot in 2..=11 {
+        let value = vec![0; 200 << 10].into();
+        one.receive(2, accept(leader(), slot, slot - 1, value));
+    }
+    (1..=10).find(|slot| !one.receive(3, fetch(*slot, *slot)).is_empty())
+}
+
 #[test]
 fn a_relay_keeps_what_is_still_needed_for_as_long_as_it_is_asked() {
-    let first_in_memory = |asked: Option<u64>, ms| {
-        let mut one = with_values(&[]);
-        one.receive(2, accept(leader(), 1, 0, value("a")));
-        if let Some(kept_from) = asked {
-            one.receive(2, question(kept_from, kept_from, 0));
-        }
-        for _ in 0..2 {
-            one.at(ms).receive(2, leading(leader(), 1));
-            one.receive(3, heartbeat(leader(), HeartbeatRole::Follower, 1));
-        }
-        for slot in 2..=11 {
-            one.receive(
-                2,
-                accept(leader(), slot, slot - 1, vec![0; 200 << 10].into()),
-            );
-        }
-        (1..=10).find(|slot| !one.receive(3, fetch(*slot, *slot)).is_empty())
-    };
-    assert_eq!(first_in_memory(None, 0), Some(9));
-    assert_eq!(first_in_memory(Some(11), 0), Some(9));
-    assert_eq!(first_in_memory(Some(4), 900), Some(4));
-    assert_eq!(first_in_memory(Some(4), 1_000), Some(9));
+    let asked = |from| [(2, question(from, from, 0))];
+    assert_eq!(first_in_memory(&[], 0), Some(9));
+    assert_eq!(first_in_memory(&asked(11), 0), Some(9));
+    assert_eq!(first_in_memory(&asked(4), 900), Some(4));
+    assert_eq!(first_in_memory(&asked(4), 1_000), Some(9));
+}
+
+/// A relay that has stalled answers its last question after the two have changed places.
+#[test]
+fn a_route_ends_with_a_later_value_from_its_recipient_and_not_with_an_earlier_one() {
+    for (slot, expected) in [(3, 4), (4, 9)] {
+        let messages = [
+            (2, question(4, 4, 0)),
+            (3, relayed(leader(), slot, value("b"))),
+        ];
+        assert_eq!(first_in_memory(&messages, 0), Some(expected));
+    }
+}
+
+/// Each report has the leader send a whole window.
+#[test]
+fn a_gap_among_relayed_values_is_reported_once_while_the_leader_fills_it() {
+    let mut one = with_values(&["a"]);
+    let reported = [
+        (3, 4),
+        (2, 2),
+        (3, 5),
+        (2, 3),
+        (3, 6),
+        (2, 5),
+        (3, 4),
+        (3, 6),
+    ]
+    .map(|(from, slot)| {
+        let message = match from {
+            2 => accept(leader(), slot, 0, value("v")),
+            _ => relayed(leader(), slot, value("v")),
+        };
+        let mut answers = one.receive(from, message).into_iter();
+        answers.find_map(|answer| match answer.message {
+            Message::Missing(missing) => Some(missing.from.0),
+            _ => None,
+        })
+    });
+    let (gap, direct_gap, next_gap) = (Some(2), Some(4), Some(5));
+    let expected = [gap, None, None, None, None, direct_gap, None, next_gap];
+    assert_eq!(reported, expected);
 }
 
 #[test]

@@ -1,0 +1,51 @@
+//! Whose fault it is if a route does not work.
+
+use synod_engine::ids::Slot;
+use synod_engine::message::{Message, Missing};
+use synod_engine::metrics;
+
+use super::{Question, Steady, US, direct, questions, relaying};
+use crate::one::MS;
+
+#[test]
+fn a_route_has_not_failed_if_its_follower_lacks_what_was_sent_directly() {
+    let mut steady = Steady::new(relaying(3), &[2]);
+    let mut all = Vec::new();
+    for round in 1..=150 {
+        all.extend(steady.propose());
+        steady.one.now += 500 * US;
+        all.extend(steady.acknowledge(2, steady.slot));
+        steady.received[2] = steady.slot;
+        if round % 30 == 0 {
+            all.extend(steady.beat());
+        }
+    }
+    assert!(direct(&all, 3).len() > 30, "its route has not ended");
+    assert_eq!(questions(all), [Question(2, 3, vec![])]);
+    assert_eq!(steady.one.count(metrics::ROUTES_FAILED), 0);
+}
+
+/// As when one of two relays is of an earlier release.
+#[test]
+fn a_relay_whose_route_has_failed_is_chosen_last() {
+    let mut steady = Steady::new(relaying(5), &[2, 3]);
+    let both = [Question(2, 4, vec![]), Question(3, 5, vec![])];
+    assert_eq!(questions(steady.run(3)), both);
+    steady.relays_work = false;
+    steady.run(5);
+    let (ballot, from) = (steady.own, Slot(steady.received[4] + 1));
+    let missing = Message::Missing(Missing { ballot, from });
+    steady.one.receive(4, missing);
+    assert_eq!(steady.one.count(metrics::ROUTES_FAILED), 1);
+
+    // An overdue value ends the other route too.
+    steady.relays_work = true;
+    steady.propose();
+    steady.one.now += 5 * MS;
+    steady.one.tick();
+    for peer in 2..=5 {
+        steady.acknowledge(peer, steady.slot);
+    }
+    steady.received.fill(steady.slot);
+    assert_eq!(questions(steady.run(3)), [Question(3, 5, vec![])]);
+}
