@@ -128,11 +128,9 @@ pub async fn unpack(
         .kill_on_drop(true);
     let mut unpacking = unpacking.spawn().context("`tar` cannot be started")?;
     let archive = unpacking.stdin.take().context("no stdin")?;
-    let (packed, unpacked) = tokio::join!(
-        folder.host.carry(&all, archive),
-        unpacking.wait_with_output()
-    );
-    let (packed, unpacked) = (packed?, unpacked?);
+    // Only the first has a time limit, and `tar` may be the one that hangs.
+    let unpacked = async { Ok(unpacking.wait_with_output().await?) };
+    let (packed, unpacked) = tokio::try_join!(folder.host.carry(&all, archive), unpacked)?;
     anyhow::ensure!(
         packed.status.success(),
         "host {name}: {}",

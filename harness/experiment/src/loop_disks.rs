@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context;
+use synod_process::child::{output_within, wait_within};
 use synod_process::progress::Progress;
 
 use crate::layout::Layout;
@@ -17,6 +18,8 @@ use crate::power::{is_installed, may_mount};
 /// More than replicas write before snapshots let them drop it, also at full speed; the image is sparse.
 const DISK_BYTES: u64 = 64 << 30;
 const TOOLS: [&str; 4] = ["mkfs.ext4", "mount", "umount", "fsfreeze"];
+/// They sync, so they hang if the disk below the images does. The run waits for them, and hears no signal meanwhile.
+const TOOL_MAX: Duration = Duration::from_secs(120);
 /// How a slow disk works: it takes what has gathered, and stands still again.
 pub const SLOW_STOPS: Duration = Duration::from_millis(60);
 pub const SLOW_GOES: Duration = Duration::from_millis(15);
@@ -76,7 +79,8 @@ impl Drop for Disks {
             drop(disk.guard.stdin.take());
         }
         for disk in &mut self.0 {
-            if let Err(error) = disk.guard.wait() {
+            // It is never killed, since it may yet unmount the disk.
+            if let Err(error) = wait_within(&mut disk.guard, TOOL_MAX) {
                 tracing::warn!("{}: still mounted? {error}", disk.path.display());
             }
         }
@@ -107,8 +111,11 @@ pub fn freeze(path: &Path, frozen: bool) -> anyhow::Result<()> {
 
 fn tool(name: &str, arguments: &[&Path]) -> anyhow::Result<()> {
     // If Ctrl-C ended it, a sweep would record the run as failed and never repeat it.
-    let output = Command::new(name).args(arguments).process_group(0).output();
-    let output = output.with_context(|| format!("{name} cannot be started"))?;
+    let output = output_within(
+        Command::new(name).args(arguments).process_group(0),
+        TOOL_MAX,
+    );
+    let output = output.with_context(|| format!("{name} failed"))?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     anyhow::ensure!(output.status.success(), "{name} failed: {}", stderr.trim());
     Ok(())

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::os::unix::process::CommandExt;
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -13,6 +13,9 @@ use crate::failure::{one_line, usage};
 use crate::{interrupt, log};
 
 const POLL: Duration = Duration::from_millis(20);
+const POLL_MIN: Duration = Duration::from_micros(200);
+/// A process that waits for a disk outlives SIGKILL, and is left behind after this time.
+const KILL_MAX: Duration = Duration::from_secs(5);
 
 /// What becomes of a program's stderr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,23 +68,35 @@ pub fn output(command: &mut Command, stderr: Stderr) -> anyhow::Result<Output> {
 pub fn output_within(command: &mut Command, max: Duration) -> io::Result<Output> {
     let (out, errors) = (tempfile::tempfile()?, tempfile::tempfile()?);
     command.stdout(out.try_clone()?).stderr(errors.try_clone()?);
-    let (mut child, began) = (command.stdin(Stdio::null()).spawn()?, Instant::now());
-    while child.try_wait()?.is_none() {
-        if began.elapsed() >= max {
-            child.kill()?;
-            child.wait()?;
-            return Err(too_slow(max));
-        }
-        std::thread::sleep(POLL);
-    }
+    let mut child = command.stdin(Stdio::null()).spawn()?;
     Ok(Output {
-        status: child.wait()?,
+        status: wait_or_kill(&mut child, max)?,
         stdout: content(out)?,
         stderr: content(errors)?,
     })
 }
 
-/// The error for a program that was killed after `max`.
+/// Waits for a program to end. It is killed after `max`, and the error is [`too_slow`].
+pub fn wait_or_kill(child: &mut Child, max: Duration) -> io::Result<ExitStatus> {
+    wait_within(child, max).inspect_err(|_| {
+        let _ = child.kill().and_then(|()| wait_within(child, KILL_MAX));
+    })
+}
+
+/// Waits for a program to end. After `max`, it is left running, and the error is [`too_slow`].
+pub fn wait_within(child: &mut Child, max: Duration) -> io::Result<ExitStatus> {
+    let began = Instant::now();
+    loop {
+        match child.try_wait()? {
+            Some(status) => return Ok(status),
+            None if began.elapsed() >= max => return Err(too_slow(max)),
+            // Faults are timed with short programs, so their end must not be noticed late.
+            None => std::thread::sleep((began.elapsed() / 16).clamp(POLL_MIN, POLL)),
+        }
+    }
+}
+
+/// The error for a program that has not ended after `max`.
 pub fn too_slow(max: Duration) -> io::Error {
     let why = format!("it did not end within {} s", max.as_secs_f64());
     io::Error::new(io::ErrorKind::TimedOut, why)
@@ -127,5 +142,14 @@ mod tests {
         assert_eq!(ended.unwrap().stdout.len(), 300_000);
         let error = run("exec sleep 60", Duration::from_millis(50)).unwrap_err();
         assert_eq!(error.to_string(), "it did not end within 0.05 s");
+    }
+
+    #[test]
+    fn only_one_of_the_two_waits_ends_a_program() {
+        let mut child = Command::new("sleep").arg("600").spawn().unwrap();
+        assert!(wait_within(&mut child, POLL).is_err());
+        assert!(child.try_wait().unwrap().is_none());
+        assert!(wait_or_kill(&mut child, POLL).is_err());
+        assert!(!child.wait().unwrap().success());
     }
 }

@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
-use synod_process::child::output_within;
+use synod_process::child::{output_within, wait_or_kill};
 use synod_process::failure::{one_line, usage};
+use synod_process::interrupt;
 
 use crate::stacks::Stacks;
 
@@ -20,7 +21,6 @@ const STOP_MAX: Duration = Duration::from_secs(20);
 const ATTEMPT_MAX: Duration = Duration::from_secs(60);
 /// The same for reading a recording. perf may wait for a server of debug symbols meanwhile.
 const SCRIPT_MAX: Duration = Duration::from_secs(1_800);
-const POLL: Duration = Duration::from_millis(10);
 
 /// What perf may record here.
 #[derive(Clone, Debug)]
@@ -188,15 +188,7 @@ impl Recording {
         let pid = Pid::from_child(&child);
         // It may have ended by itself already.
         let _ = kill_process(pid, Signal::INT);
-        let started = Instant::now();
-        while child.try_wait()?.is_none() {
-            if started.elapsed() > STOP_MAX {
-                child.kill()?;
-                child.wait()?;
-                anyhow::bail!("perf did not end within {} s", STOP_MAX.as_secs());
-            }
-            std::thread::sleep(POLL);
-        }
+        wait_or_kill(&mut child, STOP_MAX).context("perf record")?;
         // perf passes on the signal that ended it: the file tells whether the recording is good.
         let recorded = std::fs::metadata(&self.data).map_or(0, |metadata| metadata.len());
         anyhow::ensure!(
@@ -214,6 +206,8 @@ impl Recording {
         script.args(["--fields", "time,ip,sym,dso", "--pid", &pid.to_string()]);
         script.arg("--input").arg(&self.data);
         let output = output_within(&mut script, SCRIPT_MAX).context("perf script")?;
+        // Ctrl-C reaches perf too, which then ends with only a part of the samples.
+        interrupt::check()?;
         anyhow::ensure!(
             output.status.success(),
             "perf script: {}",

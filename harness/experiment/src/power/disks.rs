@@ -5,10 +5,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 use synod_engine::ids::ReplicaId;
+use synod_process::child::wait_or_kill;
 use synod_process::failure::usage;
 use synod_process::log::last_line;
 use synod_process::toml_file;
@@ -25,7 +26,6 @@ const ANSWER_MAX: Duration = Duration::from_secs(30);
 const END_MAX: Duration = Duration::from_secs(30);
 /// How long the replicas keep running once their disks fail, so that writes are in flight when they are killed.
 const FAILS_FOR: Duration = Duration::from_millis(5);
-const POLL: Duration = Duration::from_millis(5);
 
 /// File systems that lose what was not synced, each mounted where a replica has its data. Dropping this unmounts them, and
 /// leaves their files as plain files in the same place.
@@ -169,22 +169,10 @@ impl PowerDisks {
 impl Drop for PowerDisks {
     fn drop(&mut self) {
         drop(self.stdin.take());
-        let deadline = Instant::now() + END_MAX;
-        loop {
-            match self.child.try_wait() {
-                Ok(Some(status)) if status.success() => return,
-                Ok(None) if Instant::now() < deadline => std::thread::sleep(POLL),
-                Ok(None) => {
-                    tracing::warn!("the simulated disks did not stop in time and are killed");
-                    let _ = self.child.kill();
-                    let _ = self.child.wait();
-                    return;
-                }
-                Ok(Some(_)) | Err(_) => {
-                    tracing::warn!("{}", self.ended());
-                    return;
-                }
-            }
+        match wait_or_kill(&mut self.child, END_MAX) {
+            Ok(status) if status.success() => {}
+            Ok(_) => tracing::warn!("{}", self.ended()),
+            Err(error) => tracing::warn!("the program of the simulated disks was killed: {error}"),
         }
     }
 }

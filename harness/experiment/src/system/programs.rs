@@ -4,14 +4,14 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
 use serde::Deserialize;
-use synod_process::child::output_within;
+use synod_process::child::{Stderr, output, output_within};
 use synod_process::environment::Build;
-use synod_process::failure::usage;
+use synod_process::failure::{Usage, usage};
 use synod_process::progress::Progress;
 use synod_records::system::{Family, System, Transport};
 
@@ -172,17 +172,12 @@ fn build(packages: &[String], progress: &Progress) -> anyhow::Result<Executables
     if packages.iter().any(|package| package == EXTERNAL_PACKAGE) && !has_protoc() {
         command.arg("--no-default-features");
     }
-    let output = command
-        .stdin(Stdio::null())
-        // Its progress is ours.
-        .stderr(Stdio::inherit())
-        .output()
-        .map_err(|error| {
-            usage(format!(
-                "cargo: {error}; the other systems cannot be built without it: name a folder with the built programs \
-                 (--programs)"
-            ))
-        })?;
+    let output = output(&mut command, Stderr::Shown).map_err(|error| match error.is::<Usage>() {
+        true => usage(format!(
+            "{error}; the other systems cannot be built without it: name a folder with the built programs (--programs)"
+        )),
+        false => error,
+    })?;
     anyhow::ensure!(
         output.status.success(),
         "the other systems could not be built: the messages of cargo above say what is wrong in {}",
