@@ -98,8 +98,8 @@ impl Package {
     /// Builds the tests with every mutant that compiles. Mutants have the numbers of their places in the list, from 1 on.
     fn build(&self, all: &[Numbered]) -> (BTreeMap<String, PathBuf>, BTreeSet<usize>) {
         let mut unviable = BTreeSet::new();
-        let mut arguments = vec!["test", "--no-run", "--profile", "mutants", "-p", self.name];
-        arguments.push("--lib");
+        // This build is optimised, since a mutant that survives runs nearly all the tests.
+        let mut arguments = vec!["test", "--no-run", "-p", self.name, "--lib"];
         for test in &self.tests[1..] {
             arguments.extend(["--test", test]);
         }
