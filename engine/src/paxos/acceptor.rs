@@ -24,8 +24,8 @@ pub struct Acceptor {
     /// The durable part of `received`.
     acknowledged: Slot,
     gap: Gap,
-    /// The last relayed value that was new lay behind a gap.
-    has_relayed_gap: bool,
+    /// The slot of the newest relayed value, if that came after a gap.
+    relayed_ahead: Option<Slot>,
     /// Slots below this one were trimmed from the WAL. They were chosen.
     trim_floor: Slot,
     /// Replies waiting for the disk, in the order of their records.
@@ -131,7 +131,7 @@ impl Acceptor {
             received: Slot::ZERO,
             acknowledged: Slot::ZERO,
             gap: Gap::None,
-            has_relayed_gap: false,
+            relayed_ahead: None,
             trim_floor: Slot(1),
             held: VecDeque::new(),
             promise_arrives_by: Time(0),
@@ -230,17 +230,14 @@ impl Acceptor {
         AcceptVerdict::Accept
     }
 
-    /// Whether a relayed value should be passed to [`Acceptor::accept`]. Of those behind a gap, only the first is. The others arrive between
+    /// Whether a relayed value should be passed to [`Acceptor::accept`]. Of those in a row after a gap, only the first is. The others arrive between
     /// the values with which the leader fills that gap, so each would look like a new one.
     pub fn takes_relayed(&mut self, accept: &Accept, commit_index: Slot) -> bool {
-        let next = self.received(accept.ballot, commit_index).next();
-        if accept.slot < next {
-            return true;
-        }
-        let is_ahead = accept.slot > next;
-        let was_ahead = std::mem::replace(&mut self.has_relayed_gap, is_ahead);
-        self.counters.accepts_out_of_order += u64::from(is_ahead && was_ahead);
-        !(is_ahead && was_ahead)
+        let is_ahead = accept.slot > self.received(accept.ballot, commit_index).next();
+        let last = std::mem::replace(&mut self.relayed_ahead, is_ahead.then_some(accept.slot));
+        let is_known = is_ahead && last.is_some_and(|last| last.next() == accept.slot);
+        self.counters.accepts_out_of_order += u64::from(is_known);
+        !is_known
     }
 
     /// Everything that was under way behind a lost value is dropped too. A report for each would have all of them sent as many times.

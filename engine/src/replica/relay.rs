@@ -57,7 +57,7 @@ impl Replica {
         if !self.follows(it.ballot) {
             return;
         }
-        // The two have changed places. An earlier slot is from before they did so the other way round.
+        // The two have changed places. An earlier slot is a late answer from the time when the other one was the relay.
         (self.relaying).take_if(|Relaying { asked, .. }| asked.to == from && it.slot >= asked.from);
         if self.acceptor.takes_relayed(&it, self.slots.commit_index()) {
             self.on_accept(now, from, it, out);

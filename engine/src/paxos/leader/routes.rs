@@ -277,17 +277,18 @@ impl Peer {
             return false;
         };
         let heartbeat_ns = config.timers.heartbeat_ns;
-        let is_late =
-            self.lag.lacked_ns() > LATE_HEARTBEATS * heartbeat_ns || self.next < slots.base();
-        let has_failed = route.is_broken || is_late && self.has_all_before(&route);
+        let lacks_values = route.is_broken
+            || self.lag.lacked_ns() > LATE_HEARTBEATS * heartbeat_ns
+            || self.next < slots.base();
+        let has_failed = lacks_values && self.has_all_before(&route);
         // The relay is about to forget it.
         let is_idle = now.since(route.asked_at) > KEPT_HEARTBEATS / 2 * heartbeat_ns;
         if has_failed {
             self.obstacles.note_failure(now, config);
-        } else if is_late {
+        } else if lacks_values {
             self.obstacles.pause(now, config);
         }
-        if has_failed || is_late || is_idle || !self.is_streaming() {
+        if lacks_values || is_idle || !self.is_streaming() {
             self.end_route(now);
         }
         has_failed
@@ -326,7 +327,7 @@ impl Peer {
         })
     }
 
-    /// Whether it has acknowledged all values that were sent directly. Until then, the relay is not to blame for a lag.
+    /// Whether it has acknowledged all values that were sent directly. Until then, the relay is not to blame for what it lacks.
     fn has_all_before(&self, route: &Route) -> bool {
         self.first_unacknowledged() >= route.first
     }

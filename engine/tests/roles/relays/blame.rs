@@ -4,7 +4,7 @@ use synod_engine::ids::Slot;
 use synod_engine::message::{Message, Missing};
 use synod_engine::metrics;
 
-use super::{Question, Steady, US, direct, questions, relaying};
+use super::{Question, Steady, US, direct, questions, relaying, sent};
 use crate::one::MS;
 
 #[test]
@@ -22,6 +22,22 @@ fn a_route_has_not_failed_if_its_follower_lacks_what_was_sent_directly() {
     }
     assert!(direct(&all, 3).len() > 30, "its route has not ended");
     assert_eq!(questions(all), [Question(2, 3, vec![])]);
+    assert_eq!(steady.one.count(metrics::ROUTES_FAILED), 0);
+}
+
+#[test]
+fn neither_has_it_if_one_of_those_was_lost() {
+    let mut steady = Steady::new(relaying(3), &[2]);
+    let from = Slot(steady.slot + 1);
+    steady.propose();
+    steady.acknowledge(2, steady.slot);
+    while questions(steady.propose()).is_empty() {
+        steady.acknowledge(2, steady.slot);
+    }
+    let ballot = steady.own;
+    let missing = Message::Missing(Missing { ballot, from });
+    let resent = direct(&sent(steady.one.receive(3, missing)), 3);
+    assert_eq!(resent, Vec::from_iter(from.0..=steady.slot));
     assert_eq!(steady.one.count(metrics::ROUTES_FAILED), 0);
 }
 

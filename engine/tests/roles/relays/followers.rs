@@ -111,31 +111,31 @@ fn a_route_ends_with_a_later_value_from_its_recipient_and_not_with_an_earlier_on
 /// Each report has the leader send a whole window.
 #[test]
 fn a_gap_among_relayed_values_is_reported_once_while_the_leader_fills_it() {
+    const DIRECT: u8 = 2;
+    const RELAYED: u8 = 3;
     let mut one = with_values(&["a"]);
-    let reported = [
-        (3, 4),
-        (2, 2),
-        (3, 5),
-        (2, 3),
-        (3, 6),
-        (2, 5),
-        (3, 4),
-        (3, 6),
-    ]
-    .map(|(from, slot)| {
+    for (from, slot, expected) in [
+        (RELAYED, 4, Some(2)),
+        (DIRECT, 2, None),
+        (RELAYED, 5, None),
+        (DIRECT, 3, None),
+        (RELAYED, 6, None),
+        (DIRECT, 5, Some(4)),
+        (DIRECT, 4, None),
+        // This one belongs to another route.
+        (RELAYED, 9, Some(5)),
+    ] {
         let message = match from {
-            2 => accept(leader(), slot, 0, value("v")),
+            DIRECT => accept(leader(), slot, 0, value("v")),
             _ => relayed(leader(), slot, value("v")),
         };
         let mut answers = one.receive(from, message).into_iter();
-        answers.find_map(|answer| match answer.message {
+        let missing = answers.find_map(|answer| match answer.message {
             Message::Missing(missing) => Some(missing.from.0),
             _ => None,
-        })
-    });
-    let (gap, direct_gap, next_gap) = (Some(2), Some(4), Some(5));
-    let expected = [gap, None, None, None, None, direct_gap, None, next_gap];
-    assert_eq!(reported, expected);
+        });
+        assert_eq!(missing, expected, "slot {slot} from {from}");
+    }
 }
 
 #[test]
