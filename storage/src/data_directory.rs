@@ -41,6 +41,7 @@ impl DataDirectory {
         options.check();
         let path = config.directory.clone();
         check_directory(&path)?;
+        refuse_links(&path)?;
         let plain = RealDisk::new(&path, false, true);
         // This comes before the lock, so that no lock file is created in an uninitialised or foreign directory.
         directory::check_identity(&plain, &options)?;
@@ -148,6 +149,7 @@ fn write_snapshot(
 /// segments. Nothing is changed.
 pub fn examine(config: &Config) -> Result<u64, OpenError> {
     check_directory(&config.directory)?;
+    refuse_links(&config.directory)?;
     let disk = RealDisk::new(&config.directory, false, true);
     Ok(directory::check_identity(&disk, &config.options())?.segment_bytes)
 }
@@ -174,7 +176,7 @@ fn make(
 /// Distinguishes a missing path from one that is not a directory. A missing directory counts as not initialised.
 fn check_directory(directory: &Path) -> Result<(), OpenError> {
     if directory.is_dir() {
-        return refuse_links(directory);
+        return Ok(());
     }
     let path = directory.to_path_buf();
     match std::fs::metadata(directory) {
@@ -187,7 +189,7 @@ fn check_directory(directory: &Path) -> Result<(), OpenError> {
 }
 
 /// Only regular files are listed. A segment or snapshot that was moved to another disk and linked back would count as lost.
-fn refuse_links(directory: &Path) -> Result<(), OpenError> {
+pub(crate) fn refuse_links(directory: &Path) -> Result<(), OpenError> {
     let is_ours =
         |name: &str| Sequence::of_segment_name(name).is_some() || slot_of_name(name).is_some();
     // If it can't be listed, the next step says why.

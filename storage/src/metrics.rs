@@ -48,6 +48,8 @@ synod_engine::define_metrics! {
     WAL_READS: Counter, Times;
     /// Attempts to begin a read while too many were under way. Such a read waits, and counts again each time.
     WAL_READS_REFUSED: Counter, Times;
+    /// Attempts to read for which the kernel had no file handle or no memory. They are repeated.
+    WAL_READ_SHORTAGES: Counter, Times;
     /// Reads that met a damaged part of the log.
     WAL_READS_DAMAGED: Counter, Times;
     /// Slots that can be read from the log.
@@ -98,4 +100,6 @@ synod_engine::define_metrics! {
     SNAPSHOT_READS: Counter, Times;
     /// Reads of parts of a snapshot refused because too many were under way.
     SNAPSHOT_READS_REFUSED: Counter, Times;
+    /// Attempts to read a part of a snapshot for which the kernel had no file handle or no memory. They are repeated.
+    SNAPSHOT_READ_SHORTAGES: Counter, Times;
 }

@@ -6,7 +6,7 @@ use synod_engine::ids::{Ballot, Lsn, Slot};
 use synod_engine::message::SnapshotInfo;
 
 use crate::clean_stop::{self, STOPPED_FILE};
-use crate::data_directory::identity_of;
+use crate::data_directory::{identity_of, refuse_links};
 use crate::directory_lock::DirectoryLock;
 use crate::disk::{Disk, RealDisk};
 use crate::error::OpenError;
@@ -60,6 +60,7 @@ pub fn scan_directory(
     visit: &mut dyn FnMut(Replayed),
 ) -> Result<ScanReport, OpenError> {
     identity_of(directory)?;
+    refuse_links(directory)?;
     let _lock = if force {
         None
     } else {

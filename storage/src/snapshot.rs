@@ -455,5 +455,6 @@ impl<D: Disk> SnapshotStore for Snapshots<D> {
         report(metrics::SNAPSHOT_BACKLOG_PEAK_BYTES, counts.backlog_peak);
         report(metrics::SNAPSHOT_READS, counts.reads);
         report(metrics::SNAPSHOT_READS_REFUSED, counts.reads_refused);
+        report(metrics::SNAPSHOT_READ_SHORTAGES, self.reader.shortages());
     }
 }

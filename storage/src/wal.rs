@@ -440,6 +440,7 @@ impl<B: Backend> Wal for WalCore<B> {
         report(metrics::WAL_WAITS_FOR_DEPTH, counts.waits_for_depth);
         report(metrics::WAL_READS, counts.reads);
         report(metrics::WAL_READS_REFUSED, counts.reads_refused);
+        report(metrics::WAL_READ_SHORTAGES, self.reader.shortages());
         report(metrics::WAL_READS_DAMAGED, counts.reads_damaged);
         report(metrics::WAL_WRITES_IN_FLIGHT, self.in_flight.len() as u64);
         report(metrics::WAL_IN_FLIGHT_BYTES, self.in_flight_bytes as u64);

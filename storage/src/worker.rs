@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, channel, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -22,10 +22,16 @@ pub struct Shortage(pub String);
 
 pub struct Worker<J, O> {
     kind: Kind<J, O>,
-    /// Ends the wait of a [`Worker::patient`].
-    is_closing: Arc<AtomicBool>,
+    patience: Arc<Patience>,
     /// Jobs whose results have not been taken. Each turn looks for results, and nearly always there is no job.
     open_jobs: usize,
+}
+
+/// What a [`Worker::patient`] shares with its thread.
+#[derive(Default)]
+struct Patience {
+    is_over: AtomicBool,
+    shortages: AtomicU64,
 }
 
 enum Kind<J, O> {
@@ -52,7 +58,7 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
             let done = VecDeque::new();
             return Ok(Worker {
                 kind: Kind::Inline { work, done },
-                is_closing: Arc::default(),
+                patience: Arc::default(),
                 open_jobs: 0,
             });
         };
@@ -77,14 +83,18 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
         };
         let handle = std::thread::Builder::new()
             .name(name.to_string())
-            .spawn(body)?;
+            .spawn(body)
+            .map_err(|error| {
+                let remedy = "raise `ulimit -u`, or `TasksMax=` in the unit";
+                std::io::Error::new(error.kind(), format!("{error}; {remedy}"))
+            })?;
         Ok(Worker {
             kind: Kind::Thread {
                 jobs: Some(jobs),
                 done,
                 handle: Some(handle),
             },
-            is_closing: Arc::default(),
+            patience: Arc::default(),
             open_jobs: 0,
         })
     }
@@ -97,15 +107,16 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
         (signal, log): (Option<Signal>, OperatorLog),
         mut attempt: impl FnMut(&J) -> Result<O, Shortage> + Send + 'static,
     ) -> std::io::Result<Worker<J, O>> {
-        let is_closing = Arc::new(AtomicBool::new(false));
-        let gives_up = is_closing.clone();
+        let patience = Arc::new(Patience::default());
+        let shared = patience.clone();
         let mut outlast = move |job: J| {
             let mut log = Some(&log);
-            while !gives_up.load(Ordering::Relaxed) {
+            while !shared.is_over.load(Ordering::Relaxed) {
                 let what = match attempt(&job) {
                     Ok(outcome) => return Some(outcome),
                     Err(Shortage(what)) => what,
                 };
+                shared.shortages.fetch_add(1, Ordering::Relaxed);
                 if let Some(log) = log.take() {
                     log.add(format!("{what}; this is repeated until it succeeds"));
                 }
@@ -116,8 +127,13 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
         let work: Work<J, O> =
             Box::new(move |jobs, done| jobs.drain(..).filter_map(&mut outlast).for_each(done));
         let mut worker = Worker::new(name, jobs_max, signal, work)?;
-        worker.is_closing = is_closing;
+        worker.patience = patience;
         Ok(worker)
+    }
+
+    /// How many attempts have met a shortage.
+    pub fn shortages(&self) -> u64 {
+        self.patience.shortages.load(Ordering::Relaxed)
     }
 
     /// Never blocks. The queue is large enough for every correct caller.
@@ -163,7 +179,7 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
 impl<J, O> Drop for Worker<J, O> {
     /// Waits for the thread, so that nothing accesses the directory after it has been unlocked.
     fn drop(&mut self) {
-        self.is_closing.store(true, Ordering::Relaxed);
+        self.patience.is_over.store(true, Ordering::Relaxed);
         if let Kind::Thread { jobs, handle, .. } = &mut self.kind {
             drop(jobs.take());
             if let Some(handle) = handle.take() {

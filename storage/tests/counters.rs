@@ -267,6 +267,7 @@ fn a_read_that_gets_no_file_handle_waits_and_finds_no_damage() {
     wal.durable().unwrap();
     disk.refuse_opening(&[libc::ENFILE, libc::EMFILE]);
     assert_eq!(read(&mut wal, 1, 1, 1 << 20).values, [value(1, 100)]);
+    assert_eq!(counter(&wal, metrics::WAL_READ_SHORTAGES), 2);
     assert_eq!(counter(&wal, metrics::WAL_READS_DAMAGED), 0);
 }
 

@@ -254,6 +254,8 @@ fn a_segment_that_was_moved_and_linked_back_is_not_taken_for_lost() {
     let refused = DataDirectory::open(config.clone()).err();
     let is_named = matches!(&refused, Some(OpenError::Link { path }) if *path == segment);
     assert!(is_named, "{refused:?}");
+    let saved = synod_storage::scan_snapshots(&config.directory);
+    assert!(saved.is_ok(), "a backup needs no segment");
     std::fs::rename(&elsewhere, &segment).unwrap();
     symlink(&elsewhere, config.directory.join("notes")).unwrap();
     assert!(DataDirectory::open(config).is_ok());

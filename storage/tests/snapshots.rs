@@ -303,6 +303,7 @@ fn a_read_for_a_peer_waits_for_a_file_handle() {
         bytes: Bytes::copy_from_slice(&newer[..10]),
     };
     assert_eq!((store.poll(), store.complete().len()), (Some(read), 2));
+    assert_eq!(counter(&store, metrics::SNAPSHOT_READ_SHORTAGES), 2);
     let notes = store.operator_log().take();
     assert!(notes.len() == 1 && notes[0].contains("`ulimit -n`"));
 }

@@ -20,6 +20,7 @@ use synod_process::output::unwritten;
 use synod_storage::snapshot::Body;
 use synod_storage::{OpenError, identity_of, scan_snapshots};
 
+use crate::directory::unusable;
 use crate::replica_config::ReplicaConfig;
 
 const MAGIC: &str = "synod-snapshot 1";
@@ -65,8 +66,9 @@ impl Label {
 
 /// Copies the newest snapshot of a data directory, whose replica may be running, into a new file, and checks it on the way.
 pub fn save(directory: &Path, file: &Path) -> anyhow::Result<Label> {
-    let identity = identity_of(directory).map_err(usage)?;
-    let (snapshots, refused) = scan_snapshots(directory).map_err(usage)?;
+    let unusable = |error| unusable(&error, "");
+    let identity = identity_of(directory).map_err(unusable)?;
+    let (snapshots, refused) = scan_snapshots(directory).map_err(unusable)?;
     // The others are closed, or they would keep their space.
     let newest = snapshots.into_iter().next_back();
     let is_newer = |slot| newest.as_ref().is_none_or(|file| file.info().slot < slot);
@@ -136,7 +138,7 @@ pub fn restore(file: &Path, config: &Path) -> anyhow::Result<Label> {
             OpenError::Remains { .. } => "; remove the directory only if an interrupted restore has left it, and otherwise name another one as `data`",
             _ => "",
         };
-        usage(format!("{error}{remedy}"))
+        unusable(&error, remedy)
     })?;
     Ok(label)
 }

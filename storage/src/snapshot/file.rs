@@ -71,7 +71,7 @@ impl SnapshotError {
     /// This error, if the file is to blame for it.
     ///
     /// # Errors
-    /// The process lacks file handles, memory or permission. The file may be intact, so nobody may go on as if it were lost.
+    /// The process lacks file handles, memory or permission. The file may be intact, so no start or check may go on as if it were lost.
     pub fn of_file(self) -> Result<SnapshotError, OpenError> {
         match self {
             SnapshotError::Io { path, source }
