@@ -1,6 +1,7 @@
 //! `synod cluster logs` and `collect`.
 
 use std::path::Path;
+use std::pin::pin;
 use std::process::Stdio;
 
 use anyhow::Context;
@@ -10,7 +11,7 @@ use synod_process::random::random_u64;
 
 use crate::fleet::{all, all_of, each};
 use crate::folder::{Executable, Folder};
-use crate::host::complaint;
+use crate::host::{COMMAND_MAX, complaint, within};
 use crate::inventory::Inventory;
 use crate::replicas::{folder_name, remaining};
 use crate::server::Server;
@@ -128,9 +129,14 @@ pub async fn unpack(
         .kill_on_drop(true);
     let mut unpacking = unpacking.spawn().context("`tar` cannot be started")?;
     let archive = unpacking.stdin.take().context("no stdin")?;
-    // Only the first has a time limit, and `tar` may be the one that hangs.
-    let unpacked = async { Ok(unpacking.wait_with_output().await?) };
-    let (packed, unpacked) = tokio::try_join!(folder.host.carry(&all, archive), unpacked)?;
+    let mut unpacked = pin!(unpacking.wait_with_output());
+    let mut carrying = pin!(folder.host.carry(&all, archive));
+    let (packed, unpacked) = tokio::select! {
+        // What is left for `tar` fits into a pipe.
+        packed = &mut carrying => (packed?, within(COMMAND_MAX, unpacked).await),
+        unpacked = &mut unpacked => (carrying.await?, unpacked),
+    };
+    let unpacked = unpacked.with_context(|| to.display().to_string())?;
     anyhow::ensure!(
         packed.status.success(),
         "host {name}: {}",

@@ -302,7 +302,7 @@ async fn copy(
 }
 
 /// A host whose disk hangs still answers the keep-alives of ssh.
-async fn within<T>(max: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+pub async fn within<T>(max: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     tokio::time::timeout(max, step).await.unwrap_or_else(|_| {
         let seconds = max.as_secs();
         let why = format!("the copy has stood still for {seconds} s: does a disk hang?");
