@@ -47,6 +47,8 @@ struct Watch {
     seen: Stamps,
     /// What was last read, if it was not valid at that time. It may become valid while the files stay the same.
     waiting: Option<Identity>,
+    /// Why they could not be loaded. They are tried at each look, since the cause may pass while they stay the same.
+    failure: Option<String>,
     end: EndNotice,
 }
 
@@ -70,6 +72,7 @@ impl Watch {
             },
             seen: stamps,
             waiting: None,
+            failure: None,
             end: EndNotice::default(),
         }
     }
@@ -101,13 +104,16 @@ impl Watch {
         let waiting = self.waiting.as_ref();
         let became_valid = waiting.is_some_and(|identity| identity.expect_alive().is_ok());
         if asked || (settled && (stamps != self.tried || became_valid)) {
-            self.tried = stamps;
+            (self.tried, self.failure) = (stamps, None);
+            self.take_in(clock);
+        } else if settled && self.failure.is_some() {
             self.take_in(clock);
         }
     }
 
     fn take_in(&mut self, clock: Clock) {
         self.waiting = None;
+        let told = self.failure.take();
         let renewed = match self.certificates.load() {
             Ok(identity) => {
                 let identity = identity.with_clock(clock);
@@ -125,37 +131,39 @@ impl Watch {
                     .map_err(|error| error.to_string())
             }
             Err(error) => {
+                let failure = self.failure.insert(describe(&error)).clone();
+                if self.failure == told {
+                    return drop(self.take_in_revoked());
+                }
                 self.renewal.note_refused();
-                Err(describe(&error))
+                Err(failure)
             }
         };
         match renewed {
             Ok(line) => tracing::info!("{line}"),
             Err(error) => {
                 tracing::warn!("the new certificates are not used, the old ones stay: {error}");
-                self.take_in_revoked();
+                if let Err(error) = self.take_in_revoked() {
+                    let error = describe(&error);
+                    tracing::warn!("the list of revoked keys is not used either: {error}");
+                }
             }
         }
     }
 
     /// A key that was stolen must not stay valid because another file is no good.
-    fn take_in_revoked(&self) {
-        let (Ok(revoked), Some(identity)) =
-            (self.certificates.load_revoked(), self.renewal.identity())
-        else {
-            return;
+    fn take_in_revoked(&self) -> anyhow::Result<()> {
+        let Some(identity) = self.renewal.identity() else {
+            return Ok(());
         };
         // The list may be missing for the same reason as the other files, so nothing is taken off it here.
-        let revoked = revoked.union(&identity.revoked());
+        let revoked = self.certificates.load_revoked()?.union(&identity.revoked());
         let count = revoked.len();
         if *identity.revoked() != revoked {
-            match self.renewal.revoke(revoked) {
-                Ok(()) => tracing::info!("revoked certificates: {count}"),
-                Err(error) => {
-                    tracing::warn!("the list of revoked keys is not used either: {error}")
-                }
-            }
+            self.renewal.revoke(revoked)?;
+            tracing::info!("revoked certificates: {count}");
         }
+        Ok(())
     }
 }
 
@@ -210,8 +218,8 @@ mod tests {
 
     use synod_engine::ids::{ClusterId, MachineName, ReplicaId};
     use synod_transport::{
-        AuthorityKey, CertificateSet, Holder, Life, Limits, MTU_MAX_DEFAULT, Resolver, Terms,
-        TransportConfig,
+        AuthorityKey, CertificateSet, Holder, Inbox, Life, Limits, MTU_MAX_DEFAULT, QuicNetwork,
+        Resolver, Terms, TransportConfig,
     };
 
     use super::*;
@@ -242,6 +250,14 @@ mod tests {
             key: path.join("replica-1.key"),
             revoked: None,
         }
+    }
+
+    /// A replica whose certificates are made in `path`.
+    fn start_in(path: &Path, now: u64) -> (QuicNetwork, Inbox) {
+        let set = CertificateSet::make(path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
+        set.issue(&Holder::Replica(ReplicaId(1)), Life::days(now, 30))
+            .unwrap();
+        synod_transport::start(only_replica(certificates_in(path).load().unwrap())).unwrap()
     }
 
     #[tokio::test]
@@ -276,12 +292,8 @@ mod tests {
     async fn a_key_that_is_revoked_while_the_process_starts_is_not_missed() {
         let directory = tempfile::tempdir().unwrap();
         let (path, now) = (directory.path(), Clock::default().now());
-        let set = CertificateSet::make(path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
-        set.issue(&Holder::Replica(ReplicaId(1)), Life::days(now, 30))
-            .unwrap();
+        let (network, _inbox) = start_in(path, now);
         let certificates = certificates_in(path);
-        let config = only_replica(certificates.load().unwrap());
-        let (network, _inbox) = synod_transport::start(config).unwrap();
 
         std::fs::write(path.join("revoked.txt"), "ab".repeat(32)).unwrap();
         Watch::new(certificates, network.renewal()).look(false, Clock::default());
@@ -289,17 +301,32 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_key_is_revoked_although_no_file_could_be_read_at_first() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, now) = (directory.path(), Clock::default().now());
+        let (network, _inbox) = start_in(path, now);
+        let mut watch = Watch::new(certificates_in(path), network.renewal());
+
+        std::fs::write(path.join("revoked.txt"), "ab".repeat(32)).unwrap();
+        // It sees the new files and reads others, as if it had no file handle.
+        watch.seen = stamps(&watch.certificates);
+        watch.tried = watch.seen;
+        watch.certificates = certificates_in(&path.join("none"));
+        watch.take_in(Clock::default());
+        watch.certificates = certificates_in(path);
+        watch.look(false, Clock::default());
+        assert_eq!(network.renewal().identity().unwrap().revoked().len(), 1);
+        assert_eq!(watch.failure, None);
+    }
+
+    #[tokio::test]
     async fn keys_stay_revoked_when_the_folder_of_certificates_is_gone() {
         let directory = tempfile::tempdir().unwrap();
         let (path, now) = (directory.path().join("certs"), Clock::default().now());
         std::fs::create_dir(&path).unwrap();
-        let set = CertificateSet::make(&path, ClusterId(7), AuthorityKey::Kept, now).unwrap();
-        set.issue(&Holder::Replica(ReplicaId(1)), Life::days(now, 30))
-            .unwrap();
         std::fs::write(path.join("revoked.txt"), "ab".repeat(32)).unwrap();
+        let (network, _inbox) = start_in(&path, now);
         let certificates = certificates_in(&path);
-        let config = only_replica(certificates.load().unwrap());
-        let (network, _inbox) = synod_transport::start(config).unwrap();
         let mut watch = Watch::new(certificates, network.renewal());
 
         std::fs::rename(&path, directory.path().join("moved")).unwrap();
