@@ -193,7 +193,8 @@ impl TransportConfig {
 pub enum TransportError {
     /// The address cannot be used.
     #[error(
-        "cannot listen on UDP {address}: {source} (`listen` must be an address of this machine that no other process uses)"
+        "cannot listen on UDP {address}: {source}{}",
+        remedy_for_address(source)
     )]
     Bind {
         /// The address.
@@ -219,4 +220,13 @@ pub enum TransportError {
     /// An id is out of range or occurs twice.
     #[error("replica {} is listed twice, or is not from 1 to 15: every replica needs an id of its own", .0.0)]
     ReplicaIds(ReplicaId),
+}
+
+fn remedy_for_address(error: &std::io::Error) -> &'static str {
+    match error.kind() {
+        std::io::ErrorKind::AddrInUse | std::io::ErrorKind::AddrNotAvailable => {
+            " (`listen` must be an address of this machine that no other process uses)"
+        }
+        _ => "",
+    }
 }

@@ -13,10 +13,11 @@ use synod_node::certificates::Certificates;
 use synod_node::choices::Consistency;
 use synod_node::client_failure::failed;
 use synod_process::failure::usage;
+use synod_process::tcp_port::{TcpPort, unbound};
 use synod_process::{input, log};
 use synod_transport::{ClientConfig, ClientError};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -39,8 +40,6 @@ pub const CONNECTIONS_MAX: usize = 30_000;
 const BACKLOG: u32 = 1_024;
 /// How long connections may take to end when the gateway stops.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
-/// How long to wait when the system gives no more sockets.
-const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
 /// A host that is gone without a word is noticed after about this long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
@@ -106,6 +105,7 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
         "no"
     };
     let listen = listener.local_addr()?;
+    let port = TcpPort::new(listener)?;
     log::announce(&format!("ready gateway listen={listen} tls={tls}"));
     tracing::info!(
         %listen,
@@ -120,8 +120,7 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
     let follower = Arc::clone(&gateway);
     let follow = async move { follower.cluster.follow_time(&follower.shared).await };
     let follow = tokio::spawn(follow);
-    accept(&listener, &gateway, &stopped, &mut tasks, stop).await;
-    drop(listener);
+    accept(port, &gateway, &stopped, &mut tasks, stop).await;
     stopping.send_replace(true);
     let all = async { while tasks.join_next().await.is_some() {} };
     let _ = timeout(STOP_TIME_MAX, all).await;
@@ -145,9 +144,7 @@ fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
 }
 
 fn taken(address: SocketAddr, error: &io::Error) -> anyhow::Error {
-    usage(format!(
-        "--listen {address}: {error}; is a Redis running there already?"
-    ))
+    unbound(&format!("--listen {address}"), error)
 }
 
 /// Whoever reaches the port can read and write everything.
@@ -195,7 +192,7 @@ async fn connect(gateway: &Gateway) -> anyhow::Result<()> {
 }
 
 async fn accept(
-    listener: &TcpListener,
+    mut port: TcpPort,
     gateway: &Arc<Gateway>,
     stopped: &watch::Receiver<bool>,
     tasks: &mut JoinSet<()>,
@@ -203,28 +200,20 @@ async fn accept(
 ) {
     let mut id = 0;
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+        let (stream, address) = tokio::select! {
+            accepted = port.accept() => accepted,
             Some(_) = tasks.join_next() => continue,
             () = &mut stop => return,
         };
-        match accepted {
-            Ok((stream, address)) => {
-                id += 1;
-                gateway.shared.counters.count(Event::Connected);
-                if tasks.len() >= gateway.shared.connections_max {
-                    gateway.shared.counters.count(Event::Rejected);
-                    let _ = stream.try_write(b"-ERR max number of clients reached\r\n");
-                    continue;
-                }
-                let (gateway, stopped) = (Arc::clone(gateway), stopped.clone());
-                tasks.spawn(async move { gateway.talk(stream, id, address, stopped).await });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "no connection can be accepted");
-                tokio::time::sleep(EXHAUSTED_PAUSE).await;
-            }
+        id += 1;
+        gateway.shared.counters.count(Event::Connected);
+        if tasks.len() >= gateway.shared.connections_max {
+            gateway.shared.counters.count(Event::Rejected);
+            let _ = stream.try_write(b"-ERR max number of clients reached\r\n");
+            continue;
         }
+        let (gateway, stopped) = (Arc::clone(gateway), stopped.clone());
+        tasks.spawn(async move { gateway.talk(stream, id, address, stopped).await });
     }
 }
 

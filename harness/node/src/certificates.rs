@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use synod_engine::ids::ClusterId;
-use synod_process::failure::usage;
+use synod_process::failure::{usage, usage_unless_passing};
 use synod_process::random::random_u64;
-use synod_transport::{Certificate, Identity, Revoked, certificates_in};
+use synod_transport::{Certificate, Identity, IdentityError, Revoked, certificates_in};
 
 const DAY_S: u64 = 86_400;
 /// The list of revoked keys, beside the certificate of the CA.
@@ -130,14 +130,14 @@ impl Certificates {
 
     #[doc(hidden)]
     pub fn load(&self) -> anyhow::Result<Identity> {
-        let identity = Identity::load(&self.ca, &self.cert, &self.key).map_err(usage)?;
+        let identity = Identity::load(&self.ca, &self.cert, &self.key).map_err(unusable)?;
         Ok(identity.with_revoked(self.load_revoked()?))
     }
 
     pub(crate) fn load_revoked(&self) -> anyhow::Result<Revoked> {
         match (&self.revoked, self.revoked_file()) {
             (None, path) if matches!(path.try_exists(), Ok(false)) => Ok(Revoked::default()),
-            (_, path) => Revoked::read(&path).map_err(usage),
+            (_, path) => Revoked::read(&path).map_err(unusable),
         }
     }
 
@@ -145,6 +145,14 @@ impl Certificates {
     pub fn revoked_file(&self) -> PathBuf {
         let beside = || self.ca.with_file_name(REVOKED);
         self.revoked.clone().unwrap_or_else(beside)
+    }
+}
+
+/// The error with which a process ends that can't use its certificates.
+pub(crate) fn unusable(error: IdentityError) -> anyhow::Error {
+    match &error {
+        IdentityError::Read { source, .. } => usage_unless_passing(source, &error),
+        _ => usage(error),
     }
 }
 

@@ -1,12 +1,15 @@
 //! Which exit code an error of the client library stands for.
 
-use synod_process::failure::{Unanswered, usage};
-use synod_transport::ClientError;
+use synod_process::failure::{Unanswered, usage, usage_unless_passing};
 use synod_transport::client::SessionError;
+use synod_transport::{ClientError, TransportError};
 
 /// `error`, told in `words`, as the caller of `synod client` has to hear it.
 pub fn explained(error: ClientError, words: &str) -> anyhow::Error {
     match error {
+        ClientError::Transport(TransportError::Bind { source, .. }) => {
+            usage_unless_passing(&source, words)
+        }
         ClientError::Transport(_)
         | ClientError::NoReplicas
         | ClientError::Refused { .. }

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use synod_engine::config::BATCH_BYTES_CEILING;
 use synod_engine::ids::{Incarnation, ReplicaId, ReplicaSet};
-use synod_process::failure::{DiskFailed, usage};
+use synod_process::failure::{DiskFailed, describe, usage};
 use synod_process::open_files;
 use synod_process::random::random_u64;
 use synod_storage::OpenError;
@@ -32,7 +32,7 @@ impl ReplicaConfig {
     }
 
     fn make_directory(&self) -> anyhow::Result<()> {
-        check(self)?;
+        check_before_making(self)?;
         check_values(self, self.storage.segment_bytes)?;
         if !self.is_founder() {
             return self.make_later("--init");
@@ -52,7 +52,7 @@ impl ReplicaConfig {
     }
 
     fn make_readmitted(&self) -> anyhow::Result<()> {
-        check(self)?;
+        check_before_making(self)?;
         check_values(self, self.storage.segment_bytes)?;
         // A cluster that began with one replica may have grown since.
         if self.peers.is_empty() && self.is_founder() {
@@ -76,6 +76,11 @@ impl ReplicaConfig {
         let incarnation = Incarnation(random_u64()?.max(1));
         synod_storage::readmit(&self.storage, incarnation).map_err(|error| refused(&error, flag))
     }
+}
+
+/// No service manager makes a directory, so an address that this machine lacks counts as a mistake here.
+fn check_before_making(config: &ReplicaConfig) -> anyhow::Result<()> {
+    check(config).map_err(|error| usage(describe(&error)))
 }
 
 /// What is known at once comes before what takes long, and before a directory is made that would have to go again.

@@ -3,13 +3,14 @@
 use std::net::SocketAddr;
 
 use synod_engine::config::BATCH_BYTES_CEILING;
-use synod_process::failure::usage;
+use synod_process::failure::{usage, usage_unless_passing};
 use synod_transport::{
     IdentityError, Inbox, Limits, QuicNetwork, Resolver, Terms, TransportConfig, TransportError,
     mtu_of_paths,
 };
 
 use crate::certificate_watch;
+use crate::certificates::unusable;
 use crate::replica_config::ReplicaConfig;
 use crate::replica_file::set;
 
@@ -35,6 +36,8 @@ pub fn listen(config: &ReplicaConfig, limits: Limits) -> anyhow::Result<(QuicNet
 pub(crate) fn refused(error: TransportError) -> anyhow::Error {
     match error {
         TransportError::Identity(IdentityError::NotYet { .. }) => error.into(),
+        TransportError::Identity(error) => unusable(error),
+        TransportError::Bind { ref source, .. } => usage_unless_passing(source, &error),
         _ => usage(error),
     }
 }
@@ -109,6 +112,7 @@ fn peers_or_self(config: &ReplicaConfig) -> Vec<SocketAddr> {
 
 #[cfg(test)]
 mod tests {
+    use rustix::io::Errno;
     use synod_process::failure::{EXIT_USAGE, exit_code};
 
     use super::*;
@@ -126,5 +130,23 @@ mod tests {
             since_s: 60,
         };
         assert_eq!(code(expired), EXIT_USAGE);
+    }
+
+    #[test]
+    fn so_does_an_address_that_is_not_there_yet_or_a_shortage() {
+        for (errno, expected) in [
+            (Errno::ADDRNOTAVAIL, 1),
+            (Errno::NOBUFS, 1),
+            (Errno::NFILE, 1),
+            (Errno::ADDRINUSE, EXIT_USAGE),
+            (Errno::ACCESS, EXIT_USAGE),
+        ] {
+            let (address, source) = (([192, 0, 2, 1], 1).into(), errno.into());
+            let error = refused(TransportError::Bind { address, source });
+            assert_eq!(exit_code(&error), expected, "{error}");
+            let (path, source) = ("ca.pem".into(), errno.into());
+            let error = refused(IdentityError::Read { path, source }.into());
+            assert_eq!(exit_code(&error), expected, "{error}");
+        }
     }
 }

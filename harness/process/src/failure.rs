@@ -3,8 +3,10 @@
 
 use std::fmt;
 use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 
+use rustix::io::Errno;
 use synod_engine::driver::DriverError;
 use synod_engine::seams::WalError;
 
@@ -56,6 +58,23 @@ pub struct NotInstalled(pub String);
 /// An error that the caller can correct.
 pub fn usage(message: impl fmt::Display) -> anyhow::Error {
     Usage(message.to_string()).into()
+}
+
+/// The same, unless `cause` is that the machine lacks something for now. A service manager then has to try again.
+pub fn usage_unless_passing(cause: &io::Error, message: impl fmt::Display) -> anyhow::Error {
+    match Errno::from_io_error(cause) {
+        // An address may come late after a boot.
+        Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS | Errno::ADDRNOTAVAIL) => {
+            anyhow::anyhow!("{message}")
+        }
+        _ => usage(message),
+    }
+}
+
+/// The error for a file that the caller has named.
+pub fn unread(path: &Path, error: &io::Error) -> anyhow::Error {
+    let path = path.display();
+    usage_unless_passing(error, format!("{path}: cannot be read: {error}"))
 }
 
 /// Prints the one line that says what went wrong, or none if the reader has what it wanted.
@@ -177,6 +196,8 @@ mod tests {
         for (error, expected) in [
             (anyhow::anyhow!("a check failed"), EXIT_FAILED),
             (usage("no such flag"), EXIT_USAGE),
+            (unread(Path::new("a"), &Errno::NOENT.into()), EXIT_USAGE),
+            (unread(Path::new("a"), &Errno::NFILE.into()), EXIT_FAILED),
             (WalError("no".to_owned()).into(), EXIT_WAL_FAILED),
             (Unanswered("no".to_owned()).into(), EXIT_UNANSWERED),
             (unheard(io::ErrorKind::BrokenPipe), EXIT_READER_GONE),

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tokio::sync::mpsc;
 
-use crate::failure::usage;
+use crate::failure::{unread, usage};
 
 /// Lines that wait to be taken; a parent sends a few ahead at most.
 const LINES_MAX: usize = 64;
@@ -28,8 +28,7 @@ pub fn lines() -> mpsc::Receiver<String> {
 
 /// The first line of a file.
 pub fn password(path: &Path) -> anyhow::Result<Vec<u8>> {
-    let text = std::fs::read(path)
-        .map_err(|error| usage(format!("{}: cannot be read: {error}", path.display())))?;
+    let text = std::fs::read(path).map_err(|error| unread(path, &error))?;
     let line = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
     match line.trim_ascii() {
         [] => Err(usage(format!(

@@ -40,6 +40,7 @@ pub mod resident_program;
 pub mod screen;
 pub mod supervisor;
 pub mod table;
+pub mod tcp_port;
 pub mod toml_file;
 pub mod usage;
 pub mod utc;

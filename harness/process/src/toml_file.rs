@@ -6,14 +6,13 @@ use std::path::Path;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::failure::{one_line, usage};
+use crate::failure::{one_line, unread, usage};
 
 /// A longer value would hide what is wrong with it.
 const VALUE_BYTES_MAX: usize = 80;
 
 pub fn read<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| usage(format!("{}: cannot be read: {error}", path.display())))?;
+    let text = std::fs::read_to_string(path).map_err(|error| unread(path, &error))?;
     parse(&path.display().to_string(), &text)
 }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
-use synod_process::failure::usage;
+use synod_process::tcp_port::{TcpPort, unbound};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
@@ -21,8 +21,6 @@ const CONNECTIONS_MAX: usize = 64;
 pub const FILES_MAX: usize = CONNECTIONS_MAX + 8;
 /// The event loop turns at every heartbeat. If it takes longer, the scraper is told so.
 const SAMPLE_MAX: Duration = Duration::from_secs(1);
-/// How long to wait when the system gives no more sockets.
-const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
 
 /// Shared by all connections.
 struct Server {
@@ -62,45 +60,33 @@ pub fn start(listen: SocketAddr, labels: String) -> anyhow::Result<Scrapes> {
 }
 
 pub fn refused(listen: SocketAddr, error: &std::io::Error) -> anyhow::Error {
-    usage(format!(
-        "[metrics] listen = \"{listen}\": {error}; choose an address of this machine that no other process uses"
-    ))
+    unbound(&format!("[metrics] listen = \"{listen}\""), error)
 }
 
 /// Until the event loop is gone.
 async fn accept(listener: std::net::TcpListener, server: Arc<Server>) {
-    let listener = match TcpListener::from_std(listener) {
-        Ok(listener) => listener,
+    let mut port = match TcpListener::from_std(listener).and_then(TcpPort::new) {
+        Ok(port) => port,
         Err(error) => return tracing::error!(%error, "no metrics are served"),
     };
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let next = || async {
-        let place = Arc::clone(&places).acquire_owned().await;
-        (listener.accept().await, place)
-    };
     loop {
-        let (accepted, place) = tokio::select! {
-            next = next() => next,
+        let next = async {
+            let place = Arc::clone(&places).acquire_owned().await;
+            (port.accept().await, place)
+        };
+        let ((stream, _), place) = tokio::select! {
+            next = next => next,
             () = server.ask.closed() => return,
         };
-        match accepted {
-            Ok((stream, _)) => {
-                let server = Arc::clone(&server);
-                tokio::spawn(async move {
-                    if !matches!(
-                        timeout(ANSWER_MAX, server.answer(stream)).await,
-                        Ok(Ok(true))
-                    ) {
-                        server.refused.fetch_add(1, Ordering::Relaxed);
-                    }
-                    drop(place);
-                });
+        let server = Arc::clone(&server);
+        tokio::spawn(async move {
+            let answered = timeout(ANSWER_MAX, server.answer(stream)).await;
+            if !matches!(answered, Ok(Ok(true))) {
+                server.refused.fetch_add(1, Ordering::Relaxed);
             }
-            Err(error) => {
-                tracing::warn!(%error, "a scrape cannot be accepted");
-                tokio::time::sleep(EXHAUSTED_PAUSE).await;
-            }
-        }
+            drop(place);
+        });
     }
 }
 
