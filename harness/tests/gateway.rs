@@ -5,15 +5,18 @@ mod tools;
 mod waiting;
 
 use std::collections::BTreeMap;
+use std::io::Read;
+use std::net::TcpStream;
 use std::path::Path;
-use std::process::Child;
+use std::process::{Child, Command};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use redis::{Connection, RedisResult};
 use synod_linearizability::{Action, Operation, Reply, Returned, check};
 
 use crate::common::{Files, Replica, directory, start_until_ready, synod, wait_until};
+use crate::open_files::below_limit;
 
 /// A gateway in front of a cluster; killed when dropped.
 struct Gateway {
@@ -23,7 +26,10 @@ struct Gateway {
 
 impl Gateway {
     fn start(files: &Files, options: &[&str]) -> Gateway {
-        let mut command = synod();
+        Gateway::start_as(synod(), files, options)
+    }
+
+    fn start_as(mut command: Command, files: &Files, options: &[&str]) -> Gateway {
         command.args(["gateway", "--exit-with-parent", "--listen", "127.0.0.1:0"]);
         command.arg("--config").arg(files.client_config());
         command.args(options);
@@ -56,6 +62,21 @@ impl Drop for Gateway {
 fn start_all(files: &Files) -> BTreeMap<u8, Replica> {
     let ids = (1..).zip(&files.ports).map(|(id, _)| id);
     ids.map(|id| (id, files.start(id, true))).collect()
+}
+
+#[test]
+fn a_gateway_refuses_clients_before_they_have_all_its_file_handles() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let _replicas = start_all(&files);
+    let gateway = Gateway::start_as(below_limit("-n 64"), &files, &[]);
+    let connect = |_| TcpStream::connect(("127.0.0.1", gateway.port)).expect("it listens");
+    let idle: Vec<_> = (0..64).map(connect).collect();
+    let (mut last, mut said) = (&idle[63], String::new());
+    let patience = Some(Duration::from_secs(60));
+    last.set_read_timeout(patience).expect("a socket");
+    last.read_to_string(&mut said).expect("it is turned away");
+    assert!(said.contains("max number of clients"), "{said}");
 }
 
 /// Clients that share few keys, so that their operations meet.

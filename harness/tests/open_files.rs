@@ -12,7 +12,7 @@ const SMALL: &str = "[storage]\nsegment_bytes = 65536\n[limits]\nbatch_bytes_max
                      request_bytes_max = 32768\ncommand_bytes_max = 24576\n";
 
 /// With both limits, or the soft one only, set by a shell.
-fn below_limit(ulimit: &str) -> Command {
+pub fn below_limit(ulimit: &str) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", &format!("ulimit {ulimit} && exec \"$0\" \"$@\"")]);
     command.arg(env!("CARGO_BIN_EXE_synod"));

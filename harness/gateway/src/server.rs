@@ -14,7 +14,7 @@ use synod_node::choices::Consistency;
 use synod_node::client_failure::failed;
 use synod_process::failure::usage;
 use synod_process::tcp_port::{TcpPort, unbound};
-use synod_process::{input, log};
+use synod_process::{input, log, open_files};
 use synod_transport::{ClientConfig, ClientError};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
@@ -86,9 +86,10 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
     };
     let cluster = Cluster::open(config).map_err(failed)?;
     certificate_watch::start(options.certificates, cluster.renewal())?;
+    let connections_max = open_files::fit_connections(options.connections_max);
     let gateway = Arc::new(Gateway {
         cluster,
-        shared: Shared::new(password, options.reads, options.connections_max),
+        shared: Shared::new(password, options.reads, connections_max),
         acceptor,
     });
     tokio::pin!(stop);
@@ -110,7 +111,7 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
     tracing::info!(
         %listen,
         reads = options.reads.name(),
-        connections_max = options.connections_max,
+        connections_max,
         input_bytes_max = INPUT_BYTES_MAX,
         output_bytes_max = OUTPUT_BYTES_MAX,
         "serving Redis clients"

@@ -1,4 +1,4 @@
-//! The limit on open files: raised as far as allowed, and compared with what a replica needs.
+//! The limit on open files: raised as far as allowed, and compared with what a replica or a gateway needs.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -32,6 +32,20 @@ pub fn check(segments_open: usize, sockets: usize) -> anyhow::Result<()> {
         ))),
         Some(_) | None => Ok(()),
     }
+}
+
+/// How many of `wanted` connections leave a process enough files for everything else. It warns if that is fewer.
+pub fn fit_connections(wanted: usize) -> usize {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let room = limit.saturating_sub(FILES_BESIDE).max(1);
+    if room >= wanted as u64 {
+        return wanted;
+    }
+    tracing::warn!(
+        "this process may have {limit} files open, so it accepts {room} connections instead of {wanted}: raise `ulimit -n`, or \
+         `LimitNOFILE=` in its unit"
+    );
+    room as usize
 }
 
 fn hard(maximum: Option<u64>) -> String {
