@@ -120,4 +120,15 @@ mod tests {
         assert_eq!(extent.last_before(50, 500, None), Slot(12));
         assert_eq!(extent.marks.len(), 1);
     }
+
+    #[test]
+    fn what_begins_with_a_pinned_slot_stays_known() {
+        let mut extent = LogExtent::default();
+        for (slot, bytes) in [(2, 10), (4, 1_000), (6, 1_010), (8, 1_020)] {
+            extent.note(Slot(slot), bytes);
+        }
+        assert_eq!(extent.last_before(0, 1_020, Some(Slot(4))), Slot(8));
+        assert_eq!(extent.bytes_from(Slot(5), Slot(8), 1_020), 20);
+        assert_eq!(extent.marks.len(), 3);
+    }
 }

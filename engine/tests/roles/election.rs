@@ -1,5 +1,6 @@
 //! Elections: who is heard, who may stand when, and what is told.
 
+mod lost_leader;
 mod outvoted;
 
 use synod_engine::config::Config;

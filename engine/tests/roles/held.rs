@@ -228,6 +228,27 @@ fn nothing_is_told_of_a_session_that_ends_before_its_command() {
     assert_eq!(lone.count(metrics::HELD_NOTICES), 0);
 }
 
+#[test]
+fn nor_of_one_that_ends_in_an_earlier_slot_which_is_not_chosen_yet() {
+    let (mut lone, session) = client();
+    let [request, question] = put(session);
+    lone.disk_hangs = true;
+    let close = ClientMessage::Close { session };
+    assert_eq!(lone.turn(vec![request, question, close]).len(), 1);
+    let [ClientMessage::Request(first), _] = put(session) else {
+        unreachable!("that comes first");
+    };
+    let second = Request {
+        first: first.end(),
+        ..first
+    };
+    let end = second.end();
+    let question = ClientMessage::AskHeld { session, end };
+    let told = lone.turn(vec![ClientMessage::Request(second), question]);
+    assert_eq!(told, []);
+    assert_eq!(lone.count(metrics::HELD_NOTICES), 1);
+}
+
 /// No answer could come early, and the questions would keep batches short.
 #[test]
 fn nobody_is_asked_while_a_voter_is_away() {

@@ -1,10 +1,10 @@
 //! Leases: from when they count, who obeys them, and how they are given up.
 
 use synod_engine::config::{Config, LeaseTerms};
-use synod_engine::entry::Entry;
+use synod_engine::entry::{Entry, VoterChange};
 use synod_engine::ids::{Ballot, ReplicaId, Slot, Time};
 use synod_engine::message::{
-    AcceptedValue, Confirmation, Confirmed, Granted, Message, Promise, TakeOver,
+    AcceptedValue, Confirmation, Confirmed, Granted, Message, Promise, TakeOver, Value,
 };
 use synod_engine::metrics;
 use synod_engine::replica::Input;
@@ -146,6 +146,48 @@ fn a_new_leader_lets_nothing_be_chosen_until_the_leases_of_others_are_over() {
     assert!(one.replica.serves());
 }
 
+/// Its state may lack what the earlier leader has acknowledged, which still has a lease of its own.
+#[test]
+fn a_new_leader_has_no_lease_before_its_first_value_is_chosen() {
+    let (mut one, earlier) = (One::new(leased()), ballot(3, 2));
+    one.receive(2, accept(earlier, 1, 0, terms(HOLD_NS).alone()));
+    one.receive(2, leading(earlier, 1));
+    let own = one.at(1_000).stand();
+    one.receive(3, promise(own, 1, &[]));
+    one.at(1_050).step(Input::Query);
+    one.receive(3, confirmed(own, 1));
+    assert!(one.replica.awaits_leases() && !has_lease(&one));
+    one.at(1_110).receive(3, accepted(own, 2));
+    one.tick();
+    assert!(has_lease(&one), "the same confirmation counts now");
+}
+
+/// Queries that depend on none of these values are answered while the leader waits.
+#[test]
+fn what_was_recovered_is_only_shown_if_that_is_all() {
+    // Nothing is proposed above a change of voters.
+    let removal = VoterChange::Remove(ReplicaId(3)).encode();
+    for (value, expected) in [(Value::new(), Some(4)), (removal, None)] {
+        let mut one = One::new(config(3));
+        let own = one.stand();
+        let Message::Promise(mut told) = telling_promise(own, Confirmation::default(), 0) else {
+            unreachable!("it makes promises");
+        };
+        for (slot, value) in [(Slot(2), value), (Slot(3), Value::new())] {
+            let ballot = ballot(0, 3);
+            told.accepted.push(AcceptedValue {
+                slot,
+                ballot,
+                value,
+            });
+        }
+        one.receive(2, Message::Promise(told));
+        assert!(one.replica.awaits_leases());
+        assert_eq!(one.replica.recovered().map(Iterator::count), expected);
+    }
+    assert!(leader().0.replica.recovered().is_none(), "it waits no more");
+}
+
 #[test]
 fn the_others_tell_their_clients_of_a_leader_that_waits() {
     let (mut one, waiting) = (One::new(config(3)), ballot(3, 2));
@@ -272,7 +314,7 @@ fn a_change_of_voters_ends_the_lease() {
     one.step(Input::Query);
     one.receive(2, confirmed(own, 1));
     assert!(has_lease(&one));
-    let removal = synod_engine::entry::VoterChange::Remove(ReplicaId(3));
+    let removal = VoterChange::Remove(ReplicaId(3));
     one.step(Input::Change(removal));
     assert!(has_lease(&one), "it is not chosen yet");
     one.receive(2, accepted(own, 3));

@@ -54,6 +54,7 @@ mod sessions;
 mod slots;
 mod slow_sources;
 mod snapshot_sources;
+mod succession;
 mod successors;
 mod thrift;
 mod throttle;

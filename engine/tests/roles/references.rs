@@ -203,6 +203,16 @@ fn an_acceptor_writes_the_value_that_is_named_and_no_other() {
     assert_eq!(Message::Accept(written), accept(new, 1, 0, value("a")));
 }
 
+/// The leader would otherwise wait for it, or send the value after all.
+#[test]
+fn a_reference_to_a_chosen_slot_is_acknowledged_whatever_it_names() {
+    let (mut one, new) = (holder(), ballot(9, 3));
+    one.receive(2, leading(old(), 2));
+    let sent = one.receive(3, reference(new, 2, ballot(5, 3)));
+    assert!(sent.contains(&to(&[3], accepted(new, 2))), "{sent:?}");
+    assert_eq!(one.count(metrics::REFERENCES_UNKNOWN), 0);
+}
+
 #[test]
 fn a_value_that_its_own_leader_has_called_chosen_needs_only_a_reference_and_only_one() {
     let mut one = holder();

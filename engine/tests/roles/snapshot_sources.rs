@@ -21,6 +21,39 @@ fn trimmed(floor: u64) -> Message {
 }
 
 #[test]
+fn a_snapshot_comes_from_a_peer_that_is_there_and_near_and_does_not_lead() {
+    let far = |peer| Input::RoundTrip {
+        peer: ReplicaId(peer),
+        round_trip: RoundTrip::steady(80 * MS),
+    };
+    let near = |peer| Input::RoundTrip {
+        peer: ReplicaId(peer),
+        round_trip: RoundTrip::steady(MS),
+    };
+    for (inputs, expected) in [
+        (vec![], 3),
+        (vec![near(2), far(3)], 2),
+        (vec![Input::PeerGone(ReplicaId(3))], 2),
+    ] {
+        let mut one = One::new(config(3));
+        let mut leader = trimmed(90);
+        if let Message::Heartbeat(heartbeat) = &mut leader {
+            heartbeat.role = HeartbeatRole::Leader;
+        }
+        let sent = (0..20).flat_map(|step| {
+            one.at(20 * step);
+            for (from, message) in [(ReplicaId(2), leader.clone()), (ReplicaId(3), trimmed(80))] {
+                one.input(Input::Message { from, message });
+            }
+            inputs.iter().for_each(|input| one.input(input.clone()));
+            one.tick()
+        });
+        let mut asked = sent.filter(|each| matches!(each.message, Message::FetchSnapshot(_)));
+        assert_eq!(asked.next().map(|each| each.to), Some(set(&[expected])));
+    }
+}
+
+#[test]
 fn a_source_that_is_silent_is_given_up_for_the_next_one() {
     let mut one = One::new(config(3));
     let mut asked = Vec::new();

@@ -5,7 +5,7 @@ use synod_engine::message::Message;
 use synod_engine::replica::Input;
 use synod_engine::wire::client::TransferRefusal;
 
-use super::one::{MS, One, accepted, config, promise, request, to};
+use super::one::{MS, One, accepted, config, promise, request, set, to};
 use super::transfer::{followed, following, take_over};
 
 const BEHIND: Option<TransferRefusal> = Some(TransferRefusal::Behind);
@@ -26,6 +26,36 @@ fn refusals(one: &mut One, own: Ballot) -> [Option<TransferRefusal>; 2] {
         let to = Some(ReplicaId(peer));
         one.replica.successor(Time(one.now), to).err()
     })
+}
+
+#[test]
+fn a_successor_has_to_hear_its_leader_and_a_quorum() {
+    let unreachable = Some(TransferRefusal::Unreachable);
+    for (heard, expected) in [
+        (&[1, 2][..], None),
+        (&[2, 3], unreachable),
+        (&[1], unreachable),
+    ] {
+        let (mut one, own) = followed(config(3));
+        let mut message = following(own, 1);
+        if let Message::Heartbeat(heartbeat) = &mut message {
+            heartbeat.heard_from = set(heard);
+        }
+        one.receive(2, message);
+        let found = one.replica.successor(Time(one.now), Some(ReplicaId(2)));
+        assert_eq!(found.err(), expected, "{heard:?}");
+    }
+}
+
+#[test]
+fn a_successor_is_asked_when_it_has_fetched_everything_and_not_when_another_one_has() {
+    let (mut one, own) = followed(config(3));
+    one.step(Input::Entry(request(1).into()));
+    one.receive(3, accepted(own, 2));
+    one.receive(3, following(own, 2));
+    let asked = to(&[2], take_over(own, 2));
+    assert!(!one.step(Input::HandOver(ReplicaId(2))).contains(&asked));
+    assert!(one.receive(2, following(own, 2)).contains(&asked));
 }
 
 #[test]

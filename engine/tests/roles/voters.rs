@@ -102,6 +102,30 @@ fn a_change_is_followed_by_a_slot_of_the_new_voters_even_if_nobody_sends_anythin
 }
 
 #[test]
+fn a_replica_that_was_removed_is_only_added_again_with_a_new_disk() {
+    let (mut one, ballot) = with_a_fourth();
+    change(&mut one, VoterRequest::Add(FOUR));
+    // Each change is followed by a slot of the new voters.
+    for slot in 2..=5 {
+        for peer in [2, 3] {
+            one.receive(peer, accepted(ballot, slot));
+        }
+        if slot == 3 {
+            change(&mut one, VoterRequest::Remove(FOUR));
+        }
+    }
+    for (incarnation, is_new) in [(77, false), (0, false), (78, true)] {
+        let role = match Incarnation(incarnation) {
+            Incarnation::FOUNDING => HeartbeatRole::Leaderless,
+            incarnation => HeartbeatRole::Readmitting { incarnation },
+        };
+        one.receive(4, heartbeat(Ballot::ZERO, role, 5));
+        let expected = (!is_new).then_some(VoterRefusal::HasVoted(FOUR));
+        assert_eq!(ask(&one, VoterRequest::Add(FOUR)).err(), expected);
+    }
+}
+
+#[test]
 fn a_change_that_cannot_be_made_is_refused_with_its_reason() {
     let (mut one, ballot) = with_a_fourth();
     for (request, refusal) in [

@@ -28,12 +28,13 @@ fn a_route_has_not_failed_if_its_follower_lacks_what_was_sent_directly() {
 #[test]
 fn neither_has_it_if_one_of_those_was_lost() {
     let mut steady = Steady::new(relaying(3), &[2]);
-    let from = Slot(steady.slot + 1);
-    steady.propose();
-    steady.acknowledge(2, steady.slot);
-    while questions(steady.propose()).is_empty() {
-        steady.acknowledge(2, steady.slot);
+    let mut all = Vec::new();
+    for _ in 0..12 {
+        all.extend(steady.propose());
+        all.extend(steady.acknowledge(2, steady.slot));
     }
+    let from = Slot(*direct(&all, 3).last().expect("it had a backlog"));
+    assert_eq!(questions(all), [Question(2, 3, vec![])]);
     let ballot = steady.own;
     let missing = Message::Missing(Missing { ballot, from });
     let resent = direct(&sent(steady.one.receive(3, missing)), 3);

@@ -67,7 +67,14 @@ fn questions_of_one_turn_are_answered_together_and_no_value_twice() {
         let from = ReplicaId(2);
         one.input(Input::Message { from, message });
     }
-    assert_eq!(one.receive(2, question(1, 3, 1)).len(), 3);
+    let passed = (1..).zip(["a", "b", "c"]);
+    let passed = passed.map(|(slot, text)| to(&[3], relayed(leader(), slot, value(text))));
+    assert_eq!(one.receive(2, question(1, 3, 1)), Vec::from_iter(passed));
+    one.input(Input::Message {
+        from: ReplicaId(2),
+        message: question(1, 1, 1),
+    });
+    assert_eq!(one.receive(2, question(1, 2, 1)).len(), 2);
 }
 
 /// The first slot that a follower still has after 2 MB of values, which come `ms` after these messages.
