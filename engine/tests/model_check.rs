@@ -112,7 +112,7 @@ const RELAYS: Scope = Scope {
 
 #[test]
 fn followers_relay_while_the_leader_changes() {
-    explore(&RELAYS, 1_400_000);
+    explore(&RELAYS, 1_200_000);
 }
 
 #[test]

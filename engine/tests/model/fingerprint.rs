@@ -204,7 +204,7 @@ impl Cut {
                 "silent_since" | "silence_ns" | "repeated_at" | "lag" | "slowdown" => true,
                 "recent" | "widest" | "transfer" | "counted_until" | "obstacles" => true,
                 "round_seen" => !self.rounds,
-                "gap" | "relayed_ahead" => !self.resends,
+                "gap" => !self.resends,
                 "references" => !self.references,
                 "known" | "behind_since" => !self.learns,
                 "by_leader" => self.leader_told_nothing && !self.references,
