@@ -14,7 +14,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use synod_engine::ids::Slot;
 use synod_engine::snapshot::Refounding;
-use synod_process::failure::usage;
+use synod_process::failure::{unread, usage};
 use synod_process::interrupt;
 use synod_process::output::unwritten;
 use synod_storage::snapshot::Body;
@@ -118,7 +118,7 @@ pub fn save(directory: &Path, file: &Path) -> anyhow::Result<Label> {
 /// Makes the data directory of the first replica of a new cluster from such a file.
 pub fn restore(file: &Path, config: &Path) -> anyhow::Result<Label> {
     let name = file.display();
-    let cannot = |error| usage(format!("{name}: cannot be read: {error}"));
+    let cannot = |error| unread(file, &error);
     let mut open = BufReader::new(File::open(file).map_err(cannot)?);
     let mut line = Vec::new();
     let mut start = open.by_ref().take(LINE_BYTES_MAX);
