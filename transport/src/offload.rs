@@ -1,13 +1,15 @@
 //! Whether the kernel takes several packets at once, which shows only when it refuses them.
 //!
 //! It says so with an error that it also has for a datagram to port 0 or into a black hole, and for a train of packets that are too
-//! large. quinn-udp gives up trains for good in all of these cases, so its opinion counts only at the start.
+//! large. quinn-udp gives up trains for good in all of these cases, and if it has no file handle for its probe. So its opinion does not count.
 
 use std::io;
 use std::net::UdpSocket;
 
+use nix::sys::socket::{setsockopt, sockopt};
 use quinn::udp::{Transmit, UdpSocketState};
 
+use crate::gso::PACKETS_MAX;
 use crate::path::MTU_MIN;
 use crate::rate_limited_log::RateLimitedLog;
 use crate::socket_counters::packets_in;
@@ -16,6 +18,7 @@ use crate::train_limits::TrainLimits;
 #[derive(Debug)]
 pub struct Offload {
     pub state: UdpSocketState,
+    packets_max: usize,
     log: RateLimitedLog,
 }
 
@@ -35,13 +38,18 @@ impl Offload {
     /// Also sets the options of the socket.
     pub fn new(socket: &UdpSocket) -> io::Result<Offload> {
         let state = UdpSocketState::new(socket.into())?;
-        let log = RateLimitedLog::rare();
-        Ok(Offload { state, log })
+        // A size of zero changes nothing, but a kernel that can't divide trains refuses it.
+        let divides = setsockopt(socket, sockopt::UdpGsoSegment, &0).is_ok();
+        Ok(Offload {
+            state,
+            packets_max: if divides { PACKETS_MAX } else { 1 },
+            log: RateLimitedLog::rare(),
+        })
     }
 
-    /// What the kernel offers. Ask before anything is sent.
+    /// What the kernel offers.
     pub fn limits(&self) -> TrainLimits {
-        TrainLimits::new(self.state.max_gso_segments())
+        TrainLimits::new(self.packets_max)
     }
 
     /// Gives datagrams to the kernel.
@@ -114,7 +122,6 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
-    use crate::gso::PACKETS_MAX;
 
     fn train(packets: usize) -> Transmit<'static> {
         Transmit {

@@ -49,7 +49,14 @@ impl GsoSocket {
         mtu_max: u16,
         counters: Arc<SocketCounters>,
     ) -> io::Result<GsoSocket> {
-        let sending = bind(listen)?;
+        GsoSocket::new(bind(listen)?, mtu_max, counters)
+    }
+
+    fn new(
+        sending: UdpSocket,
+        mtu_max: u16,
+        counters: Arc<SocketCounters>,
+    ) -> io::Result<GsoSocket> {
         let offload = Offload::new(&sending)?;
         Ok(GsoSocket {
             inner: TokioRuntime.wrap_udp_socket(sending.try_clone()?)?,
@@ -225,10 +232,9 @@ impl AsyncUdpSocket for GsoSocket {
     }
 
     /// Packets received together have at most 64 KiB. For each of 32 receive slots, quinn allocates this number times
-    /// the maximum packet size, which without the limit would be 64 times that size.
+    /// the maximum packet size. Its own answer is 64, or one if it had no file handle for its probe, which would cut off every train.
     fn max_receive_segments(&self) -> usize {
-        let train = (usize::from(u16::MAX) + 1).div_ceil(self.mtu_max);
-        self.inner.max_receive_segments().min(train)
+        (usize::from(u16::MAX) + 1).div_ceil(self.mtu_max)
     }
 
     fn may_fragment(&self) -> bool {
@@ -239,6 +245,17 @@ impl AsyncUdpSocket for GsoSocket {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gso::PACKETS_MAX;
+    use crate::seccomp::fail_calls;
+
+    #[tokio::test]
+    async fn a_socket_that_got_the_last_file_handle_sends_and_receives_trains() {
+        let last = bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+        fail_calls(&[libc::SYS_socket], libc::EMFILE);
+        let socket = GsoSocket::new(last, 1_452, Arc::default()).expect("it is open");
+        assert_eq!(socket.max_transmit_segments(), PACKETS_MAX);
+        assert!(socket.max_receive_segments() * 1_452 >= GSO_BYTES_MAX);
+    }
 
     #[test]
     fn a_port_is_waited_for_but_not_for_ever() {
