@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use synod_process::failure::usage;
+use synod_process::failure::{unread, usage};
 use synod_records::comparison::{self, Comparison, Kind};
 use synod_records::run_folder::RunFolder;
 use synod_records::{experiment, file, names};
@@ -182,8 +182,7 @@ fn below(directory: &Path, name: &str) -> anyhow::Result<PathBuf> {
 /// The run folders in a folder, by name. One that did not finish is noted: leaving it out in silence would be
 /// choosing among results.
 fn runs_below(directory: &Path) -> anyhow::Result<(Vec<RunFolder>, Vec<String>)> {
-    let unreadable =
-        |error: std::io::Error| usage(format!("{}: cannot be read: {error}", directory.display()));
+    let unreadable = |error| unread(directory, &error);
     let mut paths = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use synod_engine::ids::{REPLICAS_MAX, ReplicaId};
-use synod_process::failure::{one_line, usage};
+use synod_process::failure::{one_line, usage, usage_unless_passing};
 use synod_process::progress::counted;
 use synod_transport::{Address, Family};
 use toml::Spanned;
@@ -134,9 +134,8 @@ impl Inventory {
     pub fn read(path: &Path) -> anyhow::Result<Inventory> {
         let text = std::fs::read_to_string(path).map_err(|error| {
             let path = path.display();
-            usage(format!(
-                "{path}: cannot be read: {error}; `synod cluster --help` shows an inventory"
-            ))
+            let help = "`synod cluster --help` shows an inventory";
+            usage_unless_passing(&error, format!("{path}: cannot be read: {error}; {help}"))
         })?;
         Inventory::parse(path, &text).map_err(|mistake| {
             let line = mistake.at.map_or(String::new(), |at| {

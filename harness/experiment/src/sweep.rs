@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use anyhow::Context;
-use synod_process::failure::usage;
+use synod_process::failure::{unread, usage};
 use synod_process::folder_lock::FolderLock;
 use synod_process::output::{self, expect_text, make_folder};
 use synod_process::{command_line, toml_file};
@@ -47,8 +47,9 @@ pub fn run(arguments: &SweepArguments) -> anyhow::Result<()> {
     };
     let path = arguments.places.out.join(name);
     let machines = match &arguments.places.inventory {
-        Some(inventory) => std::fs::read_to_string(inventory)
-            .map_err(|error| usage(format!("{}: cannot be read: {error}", inventory.display())))?,
+        Some(inventory) => {
+            std::fs::read_to_string(inventory).map_err(|error| unread(inventory, &error))?
+        }
         None => String::new(),
     };
     expect_free_or_same(&path, &matrix, &machines)?;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
-use synod_process::failure::usage;
+use synod_process::failure::{unread, usage};
 use synod_process::toml_file;
 use toml::Spanned;
 
@@ -80,8 +80,8 @@ impl Network {
                 presets::names()
             )));
         }
-        let text = std::fs::read_to_string(name)
-            .map_err(|error| usage(format!("{name}: cannot be read: {error}")))?;
+        let text =
+            std::fs::read_to_string(name).map_err(|error| unread(Path::new(name), &error))?;
         Network::parse(name, &text).map(Some)
     }
 

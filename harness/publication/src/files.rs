@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::Deserialize;
-use synod_process::failure::usage;
+use synod_process::failure::unread;
 use synod_process::output::write_whole;
 use synod_records::names;
 
@@ -34,7 +34,7 @@ pub fn files_below(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let (mut files, mut unseen) = (Vec::new(), vec![PathBuf::new()]);
     while let Some(below) = unseen.pop() {
         let path = folder.join(&below);
-        let unreadable = |error| usage(format!("{}: cannot be read: {error}", path.display()));
+        let unreadable = |error| unread(&path, &error);
         for entry in std::fs::read_dir(&path).map_err(unreadable)? {
             let entry = entry.map_err(unreadable)?;
             let relative = below.join(entry.file_name());

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, anyhow};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use synod_process::failure::{one_line, usage};
+use synod_process::failure::{one_line, unread, usage};
 use synod_process::output::write_whole;
 
 /// No result comes near this; what is larger is something else.
@@ -15,17 +15,18 @@ const BYTES_MAX: u64 = 256 << 20;
 
 /// The content of a file, or `None` if there is no such file.
 pub fn read(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
-    let problem = |what: &dyn std::fmt::Display| usage(format!("{}: {what}", path.display()));
     match std::fs::metadata(path) {
         Ok(metadata) if metadata.len() > BYTES_MAX => {
-            return Err(problem(&format!("over {BYTES_MAX} bytes: not a result")));
+            let path = path.display();
+            return Err(usage(format!(
+                "{path}: over {BYTES_MAX} bytes: not a result"
+            )));
         }
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(problem(&format!("cannot be read: {error}"))),
+        Err(error) => return Err(unread(path, &error)),
     }
-    let bytes =
-        std::fs::read(path).map_err(|error| problem(&format!("cannot be read: {error}")))?;
+    let bytes = std::fs::read(path).map_err(|error| unread(path, &error))?;
     Ok(Some(bytes))
 }
 

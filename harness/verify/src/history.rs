@@ -16,7 +16,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_engine::machine::kv::{KvCommand, KvReply};
 use synod_linearizability::{Action, Operation, Reply, Returned};
-use synod_process::failure::usage;
+use synod_process::failure::{unread, usage};
 
 use crate::STAMP_BYTES;
 
@@ -144,8 +144,7 @@ pub fn write(path: &Path, history: &[Operation]) -> anyhow::Result<()> {
 }
 
 pub fn read(path: &Path) -> anyhow::Result<Vec<Operation>> {
-    let file = std::fs::File::open(path)
-        .map_err(|error| usage(format!("{}: cannot be read: {error}", path.display())))?;
+    let file = std::fs::File::open(path).map_err(|error| unread(path, &error))?;
     let mut history = Vec::new();
     for (text, number) in BufReader::new(file).lines().zip(1..) {
         let wrong = |why: &str| usage(format!("{}:{number}: {why}", path.display()));

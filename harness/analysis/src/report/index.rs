@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use maud::{Markup, html};
-use synod_process::failure::usage;
+use synod_process::failure::{unread, usage};
 use synod_process::progress::counted;
 use synod_process::utc;
 use synod_records::chaos_result::{self, ChaosResult};
@@ -236,8 +236,7 @@ impl Listed {
 }
 
 fn folders(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let unreadable =
-        |error: std::io::Error| usage(format!("{}: cannot be read: {error}", directory.display()));
+    let unreadable = |error| unread(directory, &error);
     let mut folders = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
