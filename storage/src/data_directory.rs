@@ -190,13 +190,21 @@ fn check_directory(directory: &Path) -> Result<(), OpenError> {
 
 /// Only regular files are listed. A segment or snapshot that was moved to another disk and linked back would count as lost.
 pub(crate) fn refuse_links(directory: &Path) -> Result<(), OpenError> {
-    let is_ours =
-        |name: &str| Sequence::of_segment_name(name).is_some() || slot_of_name(name).is_some();
+    refuse_links_with(directory, |name| {
+        Sequence::of_segment_name(name).is_some() || slot_of_name(name).is_some()
+    })
+}
+
+/// The same for the files with certain names.
+pub(crate) fn refuse_links_with(
+    directory: &Path,
+    has_name: fn(&str) -> bool,
+) -> Result<(), OpenError> {
     // If it can't be listed, the next step says why.
     let mut items = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let link = items.find(|item| {
         item.file_type().is_ok_and(|kind| kind.is_symlink())
-            && item.file_name().to_str().is_some_and(is_ours)
+            && item.file_name().to_str().is_some_and(has_name)
     });
     link.map_or(Ok(()), |link| Err(OpenError::Link { path: link.path() }))
 }

@@ -6,14 +6,14 @@ use synod_engine::ids::{Ballot, Lsn, Slot};
 use synod_engine::message::SnapshotInfo;
 
 use crate::clean_stop::{self, STOPPED_FILE};
-use crate::data_directory::{identity_of, refuse_links};
+use crate::data_directory::{identity_of, refuse_links, refuse_links_with};
 use crate::directory_lock::DirectoryLock;
 use crate::disk::{Disk, RealDisk};
 use crate::error::OpenError;
 use crate::format::{Identity, Sequence};
 use crate::recovery::{Cut, Hole, Replayed, Segment, recover};
 use crate::snapshot::file::SnapshotFile;
-use crate::snapshot::{self, Owner};
+use crate::snapshot::{self, Owner, slot_of_name};
 
 /// The contents of a WAL. If the WAL ends with damage, the scan fails after visiting everything before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +75,7 @@ pub fn scan_snapshots(
     directory: &Path,
 ) -> Result<(Vec<SnapshotFile<RealDisk>>, snapshot::Refused), OpenError> {
     let identity = identity_of(directory)?;
+    refuse_links_with(directory, |name| slot_of_name(name).is_some())?;
     let owner = Owner {
         cluster: identity.cluster,
         replica: identity.replica,

@@ -260,3 +260,15 @@ fn a_segment_that_was_moved_and_linked_back_is_not_taken_for_lost() {
     symlink(&elsewhere, config.directory.join("notes")).unwrap();
     assert!(DataDirectory::open(config).is_ok());
 }
+
+#[test]
+fn a_backup_does_not_pass_over_a_snapshot_that_is_a_link() {
+    let directory = directory();
+    let config = config(directory.path());
+    init(&config).unwrap();
+    let snapshot = config.directory.join(name(Slot(7)));
+    symlink(directory.path().join("moved"), &snapshot).unwrap();
+    let refused = synod_storage::scan_snapshots(&config.directory).err();
+    let is_named = matches!(&refused, Some(OpenError::Link { path }) if *path == snapshot);
+    assert!(is_named, "{refused:?}");
+}
