@@ -115,6 +115,8 @@ impl<D: Disk> Reader<D> {
         let damage = match end {
             Ok(()) | Err(End::Enough | End::Trimmed) => None,
             Err(End::Damaged(what)) => Some(what),
+            // What has been read is not read again: the file that it came from may have had the last handle.
+            Err(End::Shortage(_)) if !gathered.values.is_empty() => None,
             Err(End::Shortage(shortage)) => return Err(shortage),
         };
         Ok(ReadDone {

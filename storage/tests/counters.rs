@@ -271,6 +271,24 @@ fn a_read_that_gets_no_file_handle_waits_and_finds_no_damage() {
     assert_eq!(counter(&wal, metrics::WAL_READS_DAMAGED), 0);
 }
 
+/// If it began again, it would never get beyond a segment while only one handle is free.
+#[test]
+fn a_read_that_meets_a_shortage_halfway_gives_what_it_has() {
+    let (disk, mut wal, mut history) = held();
+    for slot in 1..=2 {
+        history.append(&mut wal, accepted(slot, 20_000));
+        wal.submit();
+        wal.backend_mut().complete(0);
+        wal.durable().unwrap();
+    }
+    // This group stays in memory, so only the next one needs a file.
+    let first = read(&mut wal, 1, 1, 1 << 20).values;
+    disk.refuse_opening(&[libc::EMFILE]);
+    assert_eq!(read(&mut wal, 1, 2, 1 << 20).values, first);
+    assert_eq!(read(&mut wal, 2, 2, 1 << 20).values, [value(2, 20_000)]);
+    assert_eq!(counter(&wal, metrics::WAL_READS_DAMAGED), 0);
+}
+
 #[test]
 fn the_index_forgets_what_a_trim_dropped() {
     let (_, mut wal, mut history) = held();
