@@ -27,6 +27,11 @@ pub enum OpenError {
         path: PathBuf,
         source: io::Error,
     },
+    #[error(
+        "starting a thread for {} failed: {source}; raise `ulimit -u`, or `TasksMax=` in the unit, or free some memory",
+        path.display()
+    )]
+    Thread { path: PathBuf, source: io::Error },
     #[error("{} is not a directory", path.display())]
     NotADirectory { path: PathBuf },
     #[error(
@@ -141,7 +146,7 @@ pub enum OpenError {
         kind: u8,
     },
     #[error("backend = \"io_uring\": it cannot be used here: {0}; choose `auto` or `blocking`")]
-    Uring(String),
+    Uring(io::Error),
 }
 
 impl OpenError {
@@ -150,9 +155,22 @@ impl OpenError {
         move |source| OpenError::Io { what, path, source }
     }
 
+    /// The same for a call that starts threads and gives them memory.
+    pub(crate) fn thread(path: PathBuf) -> impl FnOnce(io::Error) -> OpenError {
+        move |source| match source.kind() {
+            io::ErrorKind::OutOfMemory => OpenError::io("getting memory for", path)(source),
+            _ => OpenError::Thread { path, source },
+        }
+    }
+
     /// Whether the process or the machine lacks something for now, so that another attempt may succeed.
     pub fn is_shortage(&self) -> bool {
-        matches!(self, OpenError::Io { source, .. } if is_shortage(source))
+        match self {
+            OpenError::Io { source, .. }
+            | OpenError::Thread { source, .. }
+            | OpenError::Uring(source) => is_shortage(source),
+            _ => false,
+        }
     }
 
     /// Whether the disk or its file system has failed.

@@ -268,7 +268,7 @@ fn choose_backend(
         match uring(config, plain, identity, signal, notes) {
             Ok((backend, name)) => return Ok((backend, format!("{name}{unsafe_note}"))),
             Err(error) if config.backend == BackendChoice::Uring => {
-                return Err(OpenError::Uring(error.to_string()));
+                return Err(OpenError::Uring(error));
             }
             Err(error) => notes.push(format!(
                 "io_uring with direct writes cannot be used here ({error}); a blocking thread writes instead"
@@ -286,7 +286,7 @@ fn choose_backend(
         group_bytes,
         config.writes_in_flight_max,
     )
-    .map_err(OpenError::io("starting the writer for", directory.clone()))?;
+    .map_err(OpenError::thread(directory.clone()))?;
     let way = if direct { "direct" } else { "page cache" };
     let name = format!("blocking ({way}, a thread with pwrite and fdatasync){unsafe_note}");
     let writer = Writer::Blocking(blocking);

@@ -113,7 +113,7 @@ impl<D: Disk> Snapshots<D> {
         seed: u64,
         signal: Option<Signal>,
     ) -> Result<Snapshots<D>, OpenError> {
-        let threads = OpenError::io("starting the threads of", disk.path(""));
+        let threads = OpenError::thread(disk.path(""));
         let (urgency, log) = (Urgency::default(), OperatorLog::default());
         let reports = (signal, log.clone());
         let (writer, reader) =

@@ -83,11 +83,7 @@ impl<J: Send + 'static, O: Send + 'static> Worker<J, O> {
         };
         let handle = std::thread::Builder::new()
             .name(name.to_string())
-            .spawn(body)
-            .map_err(|error| {
-                let remedy = "raise `ulimit -u`, or `TasksMax=` in the unit";
-                std::io::Error::new(error.kind(), format!("{error}; {remedy}"))
-            })?;
+            .spawn(body)?;
         Ok(Worker {
             kind: Kind::Thread {
                 jobs: Some(jobs),

@@ -163,6 +163,24 @@ fn a_thread_writes_where_io_uring_is_refused() {
     assert!(matches!(error, OpenError::Uring(_)), "{error}");
 }
 
+/// A service manager only tries again after a shortage.
+#[test]
+fn a_start_that_gets_no_thread_or_no_ring_has_met_a_shortage() {
+    let directory = directory();
+    let mut config = config(directory.path(), BackendChoice::Blocking);
+    init(&config).unwrap();
+    refuse(libc::SYS_clone3, vec![], libc::EAGAIN);
+    refuse(libc::SYS_clone, vec![], libc::EAGAIN);
+    let error = open(config.clone(), &mut |_| {}).err().unwrap();
+    assert!(error.is_shortage(), "{error}");
+    assert!(error.to_string().contains("`ulimit -u`"), "{error}");
+
+    refuse(libc::SYS_io_uring_setup, vec![], libc::ENOMEM);
+    (config.backend, config.durability) = (BackendChoice::Uring, Durability::None);
+    let error = open(config, &mut |_| {}).err().unwrap();
+    assert!(error.is_shortage(), "{error}");
+}
+
 /// A replay reads a megabyte at a time, and groups lie across the ends of these reads.
 #[test]
 fn a_segment_of_many_reads_is_replayed_and_its_damage_is_found() {

@@ -184,6 +184,7 @@ fn remedy(error: &OpenError, flag: &str) -> String {
              directory and start this one with --readmit"
         ),
         OpenError::Io { .. }
+        | OpenError::Thread { .. }
         | OpenError::Locked { .. }
         | OpenError::Version { .. }
         | OpenError::WrongCluster { .. }

@@ -98,7 +98,7 @@ impl<B: Backend> WalCore<B> {
                 .collect(),
         };
         let wal = WalCore::new(backend, options, identity, recovered)
-            .map_err(OpenError::io("starting the threads of", disk.path("")))?;
+            .map_err(OpenError::thread(disk.path("")))?;
         Ok((wal, opened))
     }
 
