@@ -10,13 +10,14 @@ use bytes::Bytes;
 use synod_engine::ids::{Incarnation, Slot};
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore};
 
+use crate::clean_stop::STOPPED_FILE;
 use crate::config::{Config, Durability, Options};
 use crate::directory::{self, initialise, read_identity};
 use crate::directory_lock::DirectoryLock;
 use crate::disk::{Disk, RealDisk};
 use crate::error::OpenError;
 use crate::file_system::overwrite_in_place;
-use crate::format::{Identity, Sequence};
+use crate::format::{IDENTITY_FILE, Identity, Sequence};
 use crate::signal::Signal;
 use crate::snapshot::format::CHUNK_BYTES;
 use crate::snapshot::{Owner, Snapshots, slot_of_name};
@@ -164,6 +165,7 @@ fn make(
             path: directory.clone(),
         });
     }
+    refuse_links(directory)?;
     make_durably(directory).map_err(OpenError::io("making", directory.clone()))?;
     let _lock = DirectoryLock::take(directory)?;
     // If this is refused, the log still works, and opening it reports the problem.
@@ -188,10 +190,12 @@ fn check_directory(directory: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Only regular files are listed. A segment or snapshot that was moved to another disk and linked back would count as lost.
+/// Only regular files are listed. One that was moved to another disk and linked back would count as lost.
 pub(crate) fn refuse_links(directory: &Path) -> Result<(), OpenError> {
     refuse_links_with(directory, |name| {
-        Sequence::of_segment_name(name).is_some() || slot_of_name(name).is_some()
+        [IDENTITY_FILE, STOPPED_FILE].contains(&name)
+            || Sequence::of_segment_name(name).is_some()
+            || slot_of_name(name).is_some()
     })
 }
 
@@ -231,5 +235,6 @@ fn make_durably(directory: &Path) -> io::Result<()> {
 /// The identity of any initialised directory.
 pub fn identity_of(directory: &Path) -> Result<Identity, OpenError> {
     check_directory(directory)?;
+    refuse_links_with(directory, |name| name == IDENTITY_FILE)?;
     read_identity(&RealDisk::new(directory, false, true))
 }

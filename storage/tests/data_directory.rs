@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_engine::ids::{ClusterId, ReplicaId, Slot};
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore, Wal};
 use synod_storage::disk::{Disk, OpenMode, RealDisk};
-use synod_storage::format::Sequence;
+use synod_storage::format::{IDENTITY_FILE, Sequence};
 use synod_storage::metrics;
 use synod_storage::snapshot::format::name;
 use synod_storage::{BackendChoice, Config, DataDirectory, FileSnapshots, OpenError, init, open};
@@ -271,4 +271,25 @@ fn a_backup_does_not_pass_over_a_snapshot_that_is_a_link() {
     let refused = synod_storage::scan_snapshots(&config.directory).err();
     let is_named = matches!(&refused, Some(OpenError::Link { path }) if *path == snapshot);
     assert!(is_named, "{refused:?}");
+}
+
+#[test]
+fn a_directory_of_links_is_neither_empty_nor_without_an_identity() {
+    let directory = directory();
+    let config = config(directory.path());
+    init(&config).unwrap();
+    for name in [IDENTITY_FILE, &Sequence(1).segment_name()] {
+        let (here, elsewhere) = (config.directory.join(name), directory.path().join(name));
+        std::fs::rename(&here, &elsewhere).unwrap();
+        symlink(&elsewhere, &here).unwrap();
+        for refused in [
+            init(&config).err(),
+            DataDirectory::open(config.clone()).err(),
+            synod_storage::scan(&config.directory, &mut |_| {}).err(),
+            synod_storage::scan_snapshots(&config.directory).err(),
+        ] {
+            let is_link = matches!(refused, Some(OpenError::Link { .. }));
+            assert!(is_link, "{name}: {refused:?}");
+        }
+    }
 }
