@@ -118,7 +118,14 @@ pub fn restore(
             let mut snapshots = Snapshots::open(disk.clone(), owner, seed, None)?;
             let written = write_snapshot(&mut snapshots, slot, write);
             let failed = OpenError::io("writing the snapshot in", disk.path(""));
-            written.map_err(|why| failed(io::Error::other(why)))
+            written.map_err(|why| {
+                failed(
+                    snapshots
+                        .last_failure
+                        .take()
+                        .unwrap_or(io::Error::other(why)),
+                )
+            })
         })
     })
 }

@@ -77,6 +77,8 @@ pub struct Snapshots<D: Disk> {
     /// Reads requested but not yet taken.
     reads: usize,
     events: VecDeque<SnapshotEvent>,
+    /// What the system said to the last write that failed. An event only has words for it.
+    pub(crate) last_failure: Option<std::io::Error>,
     log: OperatorLog,
     counts: Counts,
 }
@@ -140,6 +142,7 @@ impl<D: Disk> Snapshots<D> {
             reader,
             reads: 0,
             events: VecDeque::new(),
+            last_failure: None,
             log,
             counts: Counts::default(),
         };
@@ -233,7 +236,12 @@ impl<D: Disk> Snapshots<D> {
                     self.events.push_back(SnapshotEvent::Durable(info));
                 }
             }
-            WriterEvent::Failed { why, replaced } => {
+            WriterEvent::Failed {
+                why,
+                cause,
+                replaced,
+            } => {
+                self.last_failure = Some(cause);
                 self.counts.failed += 1;
                 if let Some((info, origin)) = replaced {
                     self.add(info, origin);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::common::{History, accepted, counter, promised, read, record_of, settle, trimmed};
+use crate::files::refuse;
 use bytes::Bytes;
 use synod_engine::ids::{ClusterId, ReplicaId, Slot};
 use synod_engine::seams::{Origin, SnapshotEvent, SnapshotStore, Wal};
@@ -12,7 +13,9 @@ use synod_storage::disk::{Disk, OpenMode, RealDisk};
 use synod_storage::format::{IDENTITY_FILE, Sequence};
 use synod_storage::metrics;
 use synod_storage::snapshot::format::name;
-use synod_storage::{BackendChoice, Config, DataDirectory, FileSnapshots, OpenError, init, open};
+use synod_storage::{
+    BackendChoice, Config, DataDirectory, FileSnapshots, OpenError, init, open, restore,
+};
 
 fn config(directory: &Path) -> Config {
     Config {
@@ -292,4 +295,18 @@ fn a_directory_of_links_is_neither_empty_nor_without_an_identity() {
             assert!(is_link, "{name}: {refused:?}");
         }
     }
+}
+
+#[test]
+fn a_disk_that_fails_during_a_restore_is_told_from_a_bad_backup() {
+    let directory = directory();
+    let config = config(directory.path());
+    let bad = restore(&config, Slot(7), |_| Err("it is cut short".to_owned())).unwrap_err();
+    assert!(!bad.is_disk_failure(), "{bad}");
+    let failed = restore(&config, Slot(7), |write| {
+        refuse(libc::SYS_pwrite64, vec![], libc::EIO);
+        write(Bytes::from_static(b"state")).map(|()| 0)
+    });
+    let failed = failed.unwrap_err();
+    assert!(failed.is_disk_failure(), "{failed}");
 }

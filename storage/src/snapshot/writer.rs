@@ -55,6 +55,7 @@ pub enum WriterEvent {
     /// Nothing remains of the attempt, except that it may already have `replaced` a snapshot of the same slot.
     Failed {
         why: String,
+        cause: io::Error,
         replaced: Option<(SnapshotInfo, Origin)>,
     },
     Removed {
@@ -180,7 +181,12 @@ impl<D: Disk> Writer<D> {
         let path = self.disk.path(TEMPORARY);
         let error = explain(&trouble.error);
         let why = format!("{} {}: {error}", trouble.what, path.display());
-        WriterEvent::Failed { why, replaced }
+        let cause = trouble.error;
+        WriterEvent::Failed {
+            why,
+            cause,
+            replaced,
+        }
     }
 
     fn begin(&mut self, attempt: Attempt, slot: Slot) -> Result<(), WriteError> {
