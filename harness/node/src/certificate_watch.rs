@@ -4,12 +4,13 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
 use anyhow::Context;
 use synod_process::failure::describe;
-use synod_transport::{Clock, Identity, Renewal};
+use synod_transport::{Clock, Identity, Renewal, Revoked};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::certificates::{Certificates, left};
@@ -114,9 +115,11 @@ impl Watch {
     fn take_in(&mut self, clock: Clock) {
         self.waiting = None;
         let told = self.failure.take();
+        let mut revoked = None;
         let renewed = match self.certificates.load() {
             Ok(identity) => {
                 let identity = identity.with_clock(clock);
+                revoked = Some(identity.revoked());
                 self.waiting = identity.expect_alive().is_err().then(|| identity.clone());
                 let line = format!(
                     "the certificates were read again: {} is {}, {} left; revoked certificates: {}",
@@ -133,7 +136,7 @@ impl Watch {
             Err(error) => {
                 let failure = self.failure.insert(describe(&error)).clone();
                 if self.failure == told {
-                    return drop(self.take_in_revoked());
+                    return drop(self.take_in_revoked(None));
                 }
                 self.renewal.note_refused();
                 Err(failure)
@@ -143,7 +146,7 @@ impl Watch {
             Ok(line) => tracing::info!("{line}"),
             Err(error) => {
                 tracing::warn!("the new certificates are not used, the old ones stay: {error}");
-                if let Err(error) = self.take_in_revoked() {
+                if let Err(error) = self.take_in_revoked(revoked) {
                     let error = describe(&error);
                     tracing::warn!("the list of revoked keys is not used either: {error}");
                 }
@@ -151,13 +154,18 @@ impl Watch {
         }
     }
 
-    /// A key that was stolen must not stay valid because another file is no good.
-    fn take_in_revoked(&self) -> anyhow::Result<()> {
+    /// A key that was stolen must not stay valid because another file is no good. A list that has been `read` is not read again,
+    /// since nothing would repeat that if it failed.
+    fn take_in_revoked(&self, read: Option<Arc<Revoked>>) -> anyhow::Result<()> {
         let Some(identity) = self.renewal.identity() else {
             return Ok(());
         };
+        let listed = match read {
+            Some(read) => read,
+            None => self.certificates.load_revoked()?.into(),
+        };
         // The list may be missing for the same reason as the other files, so nothing is taken off it here.
-        let revoked = self.certificates.load_revoked()?.union(&identity.revoked());
+        let revoked = listed.union(&identity.revoked());
         let count = revoked.len();
         if *identity.revoked() != revoked {
             self.renewal.revoke(revoked)?;
@@ -213,7 +221,6 @@ impl EndNotice {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
-    use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use synod_engine::ids::{ClusterId, MachineName, ReplicaId};
