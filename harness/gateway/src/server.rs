@@ -13,11 +13,11 @@ use synod_node::certificates::Certificates;
 use synod_node::choices::Consistency;
 use synod_node::client_failure::failed;
 use synod_process::failure::usage;
-use synod_process::tcp_port::{TcpPort, unbound};
+use synod_process::tcp_port::{BACKLOG, TcpPort, bind, unbound};
 use synod_process::{input, log, open_files};
 use synod_transport::{ClientConfig, ClientError};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -36,8 +36,6 @@ const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 const OUTSTANDING_MAX: u32 = 32_768;
 /// The most connections that can be allowed.
 pub const CONNECTIONS_MAX: usize = 30_000;
-/// Connections that wait to be accepted.
-const BACKLOG: u32 = 1_024;
 /// How long connections may take to end when the gateway stops.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 /// A host that is gone without a word is noticed after about this long.
@@ -132,16 +130,6 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
         gateway.cluster.close().await;
     }
     Ok(())
-}
-
-fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    Ok(socket)
 }
 
 fn taken(address: SocketAddr, error: &io::Error) -> anyhow::Error {

@@ -4,10 +4,12 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use crate::failure::usage_unless_passing;
 
+/// So many connections may wait to be accepted.
+pub const BACKLOG: u32 = 1_024;
 /// The delay after an error, which is mostly that the system gives no more sockets.
 const PAUSE: Duration = Duration::from_millis(100);
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -31,23 +33,35 @@ impl TcpPort {
     /// The next connection. None is lost if this is cancelled.
     pub async fn accept(&mut self) -> (TcpStream, SocketAddr) {
         loop {
-            let error = match self.listener.accept().await {
+            let mut error = match self.listener.accept().await {
                 Ok(accepted) => return accepted,
                 Err(error) => error,
             };
+            // The socket no longer listens, as after `ss --kill`.
+            if error.kind() == ErrorKind::InvalidInput {
+                match bind(self.address).and_then(|socket| socket.listen(BACKLOG)) {
+                    Ok(listener) => self.listener = listener,
+                    Err(obstacle) => error = obstacle,
+                }
+            }
             if self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
                 self.warned_at = Some(Instant::now());
                 tracing::warn!(%error, address = %self.address, "no connection can be accepted");
             }
-            // The socket no longer listens, as after `ss --kill`.
-            if error.kind() == ErrorKind::InvalidInput
-                && let Ok(listener) = TcpListener::bind(self.address).await
-            {
-                self.listener = listener;
-            }
             tokio::time::sleep(PAUSE).await;
         }
     }
+}
+
+/// Takes a port without listening at it yet.
+pub fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
 }
 
 /// The error for an address that can't be listened at. `setting` names it as the operator has.
