@@ -82,12 +82,11 @@ pub fn problems(page: &str) -> Vec<String> {
         &limits,
         1,
     ));
-    let timers = format!("{:?}", Timers::default()).replace("_ns: ", "_ms: ");
-    problems.extend(wrong_defaults(
-        &documented(page, "### [timers]"),
-        &timers,
-        1_000_000,
-    ));
+    let keys = documented(page, "### [timers]");
+    for (suffix, unit) in [("_ms: ", 1_000_000), ("_us: ", 1_000)] {
+        let timers = format!("{:?}", Timers::default()).replace("_ns: ", suffix);
+        problems.extend(wrong_defaults(&keys, &timers, unit));
+    }
     problems
 }
 
