@@ -1,12 +1,15 @@
 //! Whether packets tell routers that they may mark them instead of dropping them (ECN; RFC 9000, section 13.4).
 //!
 //! Some paths erase that offer, and some firewalls drop every packet that makes it. To the sender, the latter looks like an outage.
-//! So it stops offering after any outage, tries again later, and gives up if that begins another one.
+//! So it stops offering after any outage, and tries again later. If that begins another one, it waits much longer. It never gives up for that
+//! reason, since a link lasts for months, and an unrelated stall meets the end of a pause sooner or later.
 
 use synod_engine::ids::Time;
 
 /// For so long after an outage, packets can't be marked.
 const PAUSE_NS: u64 = 10_000_000_000;
+/// A pause grows by this factor if no marked packet has got through since the last one.
+const PAUSE_GROWTH: u64 = 10;
 
 pub struct Marking {
     /// What the other side has counted of each code point. `None` once marks are given up.
@@ -15,6 +18,8 @@ pub struct Marking {
     since: Time,
     /// One of them has been acknowledged.
     is_proved: bool,
+    /// The length of the last pause.
+    pause_ns: u64,
 }
 
 impl Default for Marking {
@@ -23,6 +28,7 @@ impl Default for Marking {
             counted: Some([0; 3]),
             since: Time(0),
             is_proved: false,
+            pause_ns: PAUSE_NS,
         }
     }
 }
@@ -54,9 +60,30 @@ impl Marking {
         if !self.is_on(now) {
             return;
         }
-        match std::mem::take(&mut self.is_proved) {
-            true => self.since = now.plus(PAUSE_NS),
-            false => self.counted = None,
-        }
+        self.pause_ns = match std::mem::take(&mut self.is_proved) {
+            true => PAUSE_NS,
+            false => self.pause_ns.saturating_mul(PAUSE_GROWTH),
+        };
+        self.since = now.plus(self.pause_ns);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    #[test]
+    fn pauses_grow_until_a_marked_packet_gets_through() {
+        let (mut marking, mut second) = (Marking::default(), 0);
+        let pauses = [0, 0, 1, 0, 1].map(|acknowledged| {
+            marking.count(Some([second, 0, 0]), acknowledged);
+            marking.note_outage(Time(second * SECOND));
+            let pause = (0..10_000).find(|more| marking.is_on(Time((second + more) * SECOND)));
+            second += pause?;
+            pause
+        });
+        assert_eq!(pauses, [100, 1_000, 10, 100, 10].map(Some));
     }
 }

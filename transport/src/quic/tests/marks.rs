@@ -53,13 +53,15 @@ fn a_path_that_drops_markable_packets_carries_a_connection() {
         };
         let mut pair = Pair::linked(OURS, 8, path);
         pair.run(SECOND);
-        // A connection that has marked packets tries once more.
+        // A connection that has marked packets soon tries once more.
         pair.path.drops_markable = true;
         for _ in 0..2 {
             exchange(&mut pair, 100_000, |_| {});
             pair.run(11 * SECOND);
         }
-        assert!(!keeps_marks(&mut pair), "from the start: {drops_markable}");
+        let marking = &pair.ends[CALLER].ours().established().recovery.marking;
+        let is_on = [60, 120].map(|second| marking.is_on(Time(second * 1_000_000_000)));
+        assert_eq!(is_on, [false, true], "from the start: {drops_markable}");
     }
 }
 
