@@ -3,7 +3,7 @@
 //! ```text
 //! lock_service create cluster                                     # files for three replicas on this machine
 //! lock_service replica cluster/replica-1.toml cluster/client.toml --init      # likewise 2 and 3
-//! lock_service run cluster/client.toml printer 5000 'echo "token $FENCING_TOKEN"; sleep 20'
+//! lock_service run cluster/client.toml printer 5000 'echo "token $FENCING_TOKEN"; exec sleep 20'
 //! ```
 //!
 //! The last one runs a command while it holds the lock `printer`, with a lease of 5,000 ms that it renews.
@@ -27,7 +27,7 @@ use synod_node::{
     Client, ClientFile, Error, Replica, ReplicaConfig, Reply, SmallMachine, SmallState,
     create_local_cluster,
 };
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 const TICK: Duration = Duration::from_millis(200);
 /// The clock moves no further at once, so that clients have time to renew their leases after an outage.
@@ -88,7 +88,7 @@ impl LockService {
             Command::Open(lease) => return self.open(lease),
             Command::Acquire(session, lock) => return self.acquire(session, lock),
             Command::Renew(session, lease) => match self.sessions.get_mut(&session) {
-                Some(ends_at) => *ends_at = self.clock.saturating_add(lease),
+                Some(ends_at) => *ends_at = end_of(lease, self.clock),
                 None => return Answer::NoSession,
             },
             Command::Close(ending) => self.end_sessions(|session, _| session == ending),
@@ -104,7 +104,7 @@ impl LockService {
         if self.sessions.len() == ITEMS_MAX {
             return Answer::Refused;
         }
-        let (session, ends_at) = (self.next_number(), self.clock.saturating_add(lease));
+        let (session, ends_at) = (self.next_number(), end_of(lease, self.clock));
         self.sessions.insert(session, ends_at);
         Answer::Opened(session)
     }
@@ -138,6 +138,11 @@ impl LockService {
         self.last_number += 1;
         self.last_number
     }
+}
+
+/// The next step of the clock was measured from before the lease began, so that step does not count.
+fn end_of(lease: Millis, clock: Millis) -> Millis {
+    (clock + STEP_MS_MAX).saturating_add(lease)
 }
 
 impl SmallState for LockService {
@@ -251,7 +256,8 @@ impl Lease {
     }
 }
 
-/// Waits for a lock, and runs a command while it is held. If the lease ends first, the command is killed.
+/// Waits for a lock, and runs a command while it is held. If the lease ends first, its shell is killed. What that has started
+/// goes on, so start a long program with `exec`.
 async fn run(file: &str, lock: &str, lease_ms: u32, command: &str) -> Result<(), Error> {
     let client = Client::connect(ClientFile::read(file)?.config()?).await?;
     let mut lease = Lease::open(client, lease_ms.into()).await?;
@@ -263,9 +269,11 @@ async fn run(file: &str, lock: &str, lease_ms: u32, command: &str) -> Result<(),
         .spawn()
         .map_err(|error| Error::Setup(format!("sh: {error}")))?;
     let status = loop {
+        // The last answer may have come late, so this is not counted from now.
+        let renewal = lease.ends_at - Duration::from_millis(lease.length / 4 * 3);
         tokio::select! {
             status = child.wait() => break status.expect("it is our child"),
-            () = sleep(Duration::from_millis(lease.length / 4)) => lease.renew().await?,
+            () = sleep_until(renewal) => lease.renew().await?,
         }
     };
     lease.call(Command::Close(lease.session)).await?;

@@ -34,9 +34,11 @@ fn a_lock_is_free_again_when_it_is_released_or_its_session_ends() {
     service.execute(Command::Close(two));
     let third = acquire(&mut service, one).expect("its session was closed");
     assert!(first < second && second < third);
-    service.execute(Command::Tick(0, 499));
+    // This step may have begun before the lease.
+    service.execute(Command::Tick(0, STEP_MS_MAX));
+    service.execute(Command::Tick(STEP_MS_MAX, 499));
     assert_eq!(acquire(&mut service, one), Some(third));
-    service.execute(Command::Tick(499, 1));
+    service.execute(Command::Tick(STEP_MS_MAX + 499, 1));
     assert_eq!(acquire(&mut service, one), None);
     assert!(service.locks.is_empty() && service.sessions.is_empty());
 }
@@ -50,11 +52,12 @@ fn the_clock_moves_once_for_each_step_however_many_measured_it() {
     }
     assert_eq!(service.clock, 200);
     service.execute(Command::Renew(session, 300));
-    service.execute(Command::Tick(200, 299));
+    service.execute(Command::Tick(200, STEP_MS_MAX));
+    service.execute(Command::Tick(200 + STEP_MS_MAX, 299));
     assert!(acquire(&mut service, session).is_some());
-    // After an outage of an hour, there is still time to renew a lease that is long enough.
-    let patient = opened(&mut service, 2 * STEP_MS_MAX);
-    service.execute(Command::Tick(499, 3_600_000));
+    // After an outage of an hour, there is still time to renew a lease.
+    let patient = opened(&mut service, 300);
+    service.execute(Command::Tick(499 + STEP_MS_MAX, 3_600_000));
     assert!(acquire(&mut service, patient).is_some());
 }
 
@@ -66,9 +69,9 @@ fn it_keeps_the_promises_of_a_state_machine() {
         Command::Open(900),
         Command::Acquire(1, lock()),
         Command::Acquire(2, lock()),
-        Command::Tick(0, 400),
+        Command::Tick(0, 900),
         Command::Renew(2, 900),
-        Command::Tick(400, 400),
+        Command::Tick(900, 900),
         Command::Acquire(2, lock()),
         Command::Release(2, lock()),
         Command::Close(2),
