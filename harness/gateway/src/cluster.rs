@@ -252,6 +252,10 @@ impl Cluster {
                 })
             }
             Err(ClientError::ReplyGone { .. }) => Err(errors::DROPPED),
+            // Writes that have timed out still fill the session. This one was not sent.
+            Err(error @ (ClientError::WouldExceed { .. } | ClientError::Submit(_))) => {
+                Err(unanswered(&error, shared))
+            }
             Err(error) => {
                 tracing::debug!(%error, "a command has no reply");
                 Err(uncertain(shared))

@@ -87,3 +87,34 @@ fn a_write_that_has_waited_for_a_session_is_not_sent_after_its_deadline() {
     kill_process(replicas[&1].id(), Signal::CONT).expect("our child");
     assert_eq!(code_of(8).as_deref(), Some("CLUSTERDOWN"));
 }
+
+#[test]
+fn a_write_that_finds_its_session_full_of_unanswered_ones_is_not_called_uncertain() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let replicas = start_all(&files);
+    let toml = files.client_toml().replace("= 20000", "= 1000");
+    std::fs::write(files.client_config(), toml).expect("written");
+    let gateway = Gateway::start(&files, &[]);
+    // Every eighth connection has the same session.
+    let all: Vec<_> = (0..8 * 64).map(|_| gateway.client()).collect();
+    let mut clients: Vec<_> = all.into_iter().step_by(8).collect();
+    let mut set = redis::cmd("SET");
+    let set = set.arg("a").arg(vec![0_u8; 250_000]).get_packed_command();
+    let mut codes = || -> Vec<String> {
+        for client in &mut clients {
+            client.send_packed_command(&set).expect("sent");
+        }
+        let replies = clients.iter_mut().map(|client| client.recv_response());
+        let errors = replies.filter_map(|reply| reply.expect("a reply").extract_error().err());
+        let codes = errors.filter_map(|error| error.code().map(str::to_owned));
+        codes.collect()
+    };
+    wait_until("the session does not open", || codes().len() < 64);
+    kill_process(replicas[&1].id(), Signal::STOP).expect("our child");
+    // Five rounds have more than the 64 MiB that a session holds.
+    (0..5).for_each(|_| drop(codes()));
+    let last = codes();
+    kill_process(replicas[&1].id(), Signal::CONT).expect("our child");
+    assert_eq!(last, ["CLUSTERDOWN"; 64]);
+}
