@@ -122,7 +122,13 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
     accept(port, &gateway, &stopped, &mut tasks, stop).await;
     stopping.send_replace(true);
     let all = async { while tasks.join_next().await.is_some() {} };
-    let _ = timeout(STOP_TIME_MAX, all).await;
+    if timeout(STOP_TIME_MAX, all).await.is_err() {
+        let connections = tasks.len();
+        tracing::warn!(
+            connections,
+            "connections are cut off: their last commands may or may not be executed"
+        );
+    }
     tasks.shutdown().await;
     follow.abort();
     let _ = follow.await;
