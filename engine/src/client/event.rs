@@ -69,6 +69,11 @@ pub enum SessionError {
         /// The limit, in bytes or in commands.
         limit: u32,
     },
+    /// Nothing carries its messages any more.
+    #[error(
+        "the client was closed, or its runtime has ended: it is unknown whether outstanding commands were executed"
+    )]
+    Abandoned,
 }
 
 /// Why the session did not accept commands.

@@ -454,7 +454,8 @@ impl Session {
         }
     }
 
-    fn fail(&mut self, failure: SessionError) {
+    /// Ends the session with this error, which also answers everything that is submitted later.
+    pub fn fail(&mut self, failure: SessionError) {
         self.phase = Phase::Over;
         self.failure = Some(failure.clone());
         self.runs.clear();

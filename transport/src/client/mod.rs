@@ -126,7 +126,10 @@ impl ClientCounters {
 /// [`Client::submit`] and [`Client::replies`], but not both.
 ///
 /// A command that times out remains in the session: it is unknown whether it will be executed, and later commands are
-/// executed after it.
+/// executed after it. So does one whose call is dropped after its first poll, so to call again may execute it twice. Nothing is lost if
+/// the future of [`Client::replies`] or [`Client::arrived`] is dropped.
+///
+/// A client needs the runtime in which it was connected. When that ends, it fails with [`SessionError::Abandoned`].
 pub struct Client {
     connections: Arc<Connections>,
     /// What each command needs of the connections, so that it does not wait for their memory.

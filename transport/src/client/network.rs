@@ -73,6 +73,15 @@ struct Turning {
     gathered_turns: usize,
 }
 
+impl Drop for Turning {
+    /// Clients may outlive their runtime. Only this task looks at their deadlines, so they would wait for ever.
+    fn drop(&mut self) {
+        for clients in self.orders.siblings.all() {
+            clients.abandon();
+        }
+    }
+}
+
 impl Turning {
     async fn run(mut self) {
         let timer = tokio::time::sleep(Duration::ZERO);

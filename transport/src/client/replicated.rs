@@ -5,7 +5,7 @@ use synod_engine::ids::CommandNumber;
 use tokio::sync::oneshot;
 
 use super::member::Mode;
-use super::{Client, ClientError, run_of_one};
+use super::{Client, ClientError, SessionError, run_of_one};
 
 /// The reply to a command that was acknowledged before.
 #[derive(Debug)]
@@ -64,14 +64,12 @@ impl Client {
 impl PendingReply {
     /// Waits until the command is durable and executed, and returns its reply.
     ///
-    /// # Panics
-    /// If the client was dropped before.
+    /// # Errors
+    /// Those of [`Client::call`], and [`SessionError::Abandoned`] if the client was closed or dropped before the reply came.
     pub async fn reply(self) -> Result<Bytes, ClientError> {
         match self.0 {
             Reply::Here(reply) => Ok(reply),
-            Reply::Awaited(reply) => reply
-                .await
-                .expect("every call is answered, times out or fails while its client lives"),
+            Reply::Awaited(reply) => reply.await.unwrap_or(Err(SessionError::Abandoned.into())),
         }
     }
 }

@@ -71,9 +71,13 @@ impl Siblings {
     }
 
     fn others(&self, than: &Shared) -> Vec<Arc<Shared>> {
-        let known = self.lock();
-        let all = known.all.values().filter_map(Weak::upgrade);
-        all.filter(|each| !std::ptr::eq(&**each, than)).collect()
+        let mut others = self.all();
+        others.retain(|each| !std::ptr::eq(&**each, than));
+        others
+    }
+
+    pub fn all(&self) -> Vec<Arc<Shared>> {
+        self.lock().all.values().filter_map(Weak::upgrade).collect()
     }
 
     /// Nothing comes back from the leader, whoever has noticed that.

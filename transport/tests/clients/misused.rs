@@ -20,3 +20,22 @@ async fn a_run_that_is_empty_or_malformed_is_refused_and_the_client_goes_on() {
     client.submit(run_of(1, 2, 0), 2).expect("a run");
     take_all(&client, 2).await;
 }
+
+#[tokio::test]
+async fn a_client_that_outlives_its_runtime_fails_instead_of_waiting_for_ever() {
+    let cluster = Cluster::new(1);
+    Echo::spawn(cluster.start(1), leader(1, 1));
+    let config = cluster.client(1);
+    let elsewhere = tokio::task::spawn_blocking(move || {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_all().build().expect("a runtime");
+        runtime.block_on(Client::connect(config))
+    });
+    let client = elsewhere.await.expect("no panic").expect("a session");
+    let called = guard("it ends", client.call(Bytes::from_static(b"late"))).await;
+    let asked = guard("it ends", client.query(Bytes::from_static(b"late"))).await;
+    for failed in [called, asked] {
+        let said = failed.expect_err("nothing carries it").to_string();
+        assert!(said.contains("its runtime has ended"), "{said}");
+    }
+}

@@ -1,12 +1,27 @@
 //! Clients that leave, and their sessions. A leader evicts none whose connection is up, so on connections that last they have to be closed.
 
 use bytes::Bytes;
+use synod_engine::client::SessionError;
 use synod_engine::ids::{ReplicaId, SessionId};
 use synod_engine::sessions::SESSIONS_MAX;
 use synod_engine::wire::Frame;
 use synod_engine::wire::client::{ClientMessage, Reason, Refused};
 
-use super::Core;
+use super::{Core, Shared};
+
+impl Shared {
+    /// Fails all clients, since nothing drives their connections any more.
+    pub fn abandon(&self) {
+        // After a panic, their users meet that instead.
+        let Ok(mut core) = self.core.lock() else {
+            return;
+        };
+        for member in core.members.iter_mut().flatten() {
+            member.session.fail(SessionError::Abandoned);
+            member.deliver();
+        }
+    }
+}
 
 impl Core {
     /// Forgets a client. If the connections `are_kept` by others, its session is closed.
