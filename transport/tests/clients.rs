@@ -134,6 +134,7 @@ impl Echo {
             | ClientMessage::Queries(_)
             | ClientMessage::Members(_)
             | ClientMessage::Snapshot => return,
+            ClientMessage::Transfer(transfer) if transfer.to == Some(orders::SILENT) => return,
             ClientMessage::Transfer(transfer) => {
                 ServerMessage::TransferReply(transfer.to.ok_or(TransferRefusal::Nobody)).encode()
             }

@@ -26,6 +26,7 @@ use super::orders::Orders;
 use super::refusal::Refusal;
 use super::replica::ReplicaState;
 use super::search::Search;
+use super::transfer::OpenOrder;
 use crate::address::Address;
 use crate::driver::streams::OutStream;
 use crate::quic::Connection;
@@ -44,8 +45,8 @@ pub struct Shared {
     start: Instant,
     /// Wakes the task that drives the connections.
     orders: Arc<Orders>,
-    /// Held from an order to a replica until its answer, which does not say what it answers.
-    pub order_turn: tokio::sync::Mutex<()>,
+    /// Held from an order to a replica until its answer, which does not say what it answers. Has the orders that were cancelled.
+    pub order_turn: tokio::sync::Mutex<HashMap<ReplicaId, OpenOrder>>,
 }
 
 pub struct Core {

@@ -1,11 +1,17 @@
 //! Orders to a leader, such as to hand over to another replica.
 
+use std::pin::Pin;
+
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::client::{ClientMessage, ServerMessage, Transfer, TransferRefusal};
 use tokio::sync::oneshot;
+use tokio::time::{Timeout, timeout};
 
 use super::shared::Core;
 use super::{Client, ClientError};
+
+/// An order whose answer has yet to come.
+pub type OpenOrder = Pin<Box<Timeout<oneshot::Receiver<ServerMessage>>>>;
 
 impl Client {
     /// Asks `leader` to hand over. Returns who takes over soon, or why nobody does. Whether it worked is shown by the
@@ -52,15 +58,24 @@ impl Client {
         order: &ClientMessage,
         expected: impl FnOnce(ServerMessage) -> Option<T>,
     ) -> Result<T, ClientError> {
-        let _turn = self.shared().order_turn.lock().await;
+        let mut open = self.shared().order_turn.lock().await;
+        // The answer to an order that was cancelled must not be taken for that to this one.
+        if let Some(cancelled) = open.get_mut(&leader) {
+            let _ = cancelled.await;
+            open.remove(&leader);
+        }
         // Waits for a connection.
         self.status(leader).await?;
         let asked = self.shared().change(|core| core.order(leader, order));
-        if let Some(answer) = asked
-            && let Ok(Ok(answer)) = tokio::time::timeout(self.config().deadline, answer).await
-            && let Some(answer) = expected(answer)
-        {
-            return Ok(answer);
+        if let Some(answer) = asked {
+            let answer = Box::pin(timeout(self.config().deadline, answer));
+            let answer = open.entry(leader).or_insert(answer).await;
+            open.remove(&leader);
+            if let Ok(Ok(answer)) = answer
+                && let Some(answer) = expected(answer)
+            {
+                return Ok(answer);
+            }
         }
         Err(ClientError::NotConnected {
             replica: leader,
