@@ -13,6 +13,7 @@ use super::one::{MS, One, accepted, config, heartbeat, promise, request, set};
 
 mod blame;
 mod followers;
+mod transitions;
 
 const US: u64 = 1_000;
 

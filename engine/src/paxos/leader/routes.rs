@@ -315,8 +315,10 @@ impl Peer {
         if first > route.first {
             self.obstacles.fruitless_routes = 0;
         }
-        if self.is_streaming() && route.first.max(first) < self.next {
-            self.rewind(now, first);
+        // What only waits for its disk may have left memory here, which would end the stream.
+        let lacked = first.max(self.received.next());
+        if self.is_streaming() && route.first.max(lacked) < self.next {
+            self.rewind(now, lacked);
         }
     }
 

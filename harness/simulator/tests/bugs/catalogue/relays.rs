@@ -36,7 +36,7 @@ pub const BUGS: &[Bug] = &[
             "synod-engine",
             "if_the_relay_stalls_the_other_follower_gets_all_that_it_has_not_acknowledged",
         ),
-        &[edit(ROUTES, "self.rewind(now, «first»)", "self.next")],
+        &[edit(ROUTES, "self.rewind(now, «lacked»)", "self.next")],
     ),
     Bug::tested(
         "a relay is trusted for ever",
