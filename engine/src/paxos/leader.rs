@@ -424,8 +424,14 @@ impl Leader {
             let peers = self.peers.iter().map(|peer| peer.replica);
             let voters = peers.filter(|peer| self.tally.through(*peer) >= commit_index);
             let voters: ReplicaSet = voters.collect();
-            self.routes.voters = voters;
-            let are_some = voters.iter().filter(|it| !routed.contains(*it)).count() < direct;
+            // One that has got a route since can't be counted on for the next value.
+            let are_direct = voters.iter().all(|voter| !routed.contains(voter));
+            self.routes.voters = if are_direct {
+                voters
+            } else {
+                ReplicaSet::EMPTY
+            };
+            let are_some = are_direct && voters.iter().count() < direct;
             thrift.on_chosen(now, took_ns, are_some.then_some(voters));
         }
         Some(took_ns)
