@@ -280,7 +280,9 @@ impl Peer {
         let lacks_values = route.is_broken
             || self.lag.lacked_ns() > LATE_HEARTBEATS * heartbeat_ns
             || self.next < slots.base();
-        let has_failed = lacks_values && self.has_all_before(&route);
+        // If its disk has no room, the relay is not even asked.
+        let is_owed = route.is_broken || self.received.next() < self.next || self.has_room(config);
+        let has_failed = lacks_values && is_owed && self.has_all_before(&route);
         // The relay is about to forget it.
         let is_idle = now.since(route.asked_at) > KEPT_HEARTBEATS / 2 * heartbeat_ns;
         if has_failed {

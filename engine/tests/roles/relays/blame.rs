@@ -1,11 +1,11 @@
 //! Whose fault it is if a route does not work.
 
 use synod_engine::ids::Slot;
-use synod_engine::message::{Message, Missing};
+use synod_engine::message::{HeartbeatRole, Message, Missing};
 use synod_engine::metrics;
 
 use super::{Question, Steady, US, direct, questions, relaying, sent};
-use crate::one::MS;
+use crate::one::{MS, heartbeat};
 
 #[test]
 fn a_route_has_not_failed_if_its_follower_lacks_what_was_sent_directly() {
@@ -39,6 +39,25 @@ fn neither_has_it_if_one_of_those_was_lost() {
     let missing = Message::Missing(Missing { ballot, from });
     let resent = direct(&sent(steady.one.receive(3, missing)), 3);
     assert_eq!(resent, Vec::from_iter(from.0..=steady.slot));
+    assert_eq!(steady.one.count(metrics::ROUTES_FAILED), 0);
+}
+
+#[test]
+fn nor_if_the_disk_of_its_follower_hangs() {
+    let (mut steady, first) = Steady::routed();
+    let Message::Heartbeat(mut beat) = heartbeat(steady.own, HeartbeatRole::Follower, first - 1)
+    else {
+        unreachable!()
+    };
+    beat.unsynced_bytes = 1 << 24;
+    for _ in 0..150 {
+        steady.one.receive(3, Message::Heartbeat(beat.clone()));
+        steady.propose();
+        steady.one.now += 500 * US;
+        steady.acknowledge(2, steady.slot);
+        let relay = heartbeat(steady.own, HeartbeatRole::Follower, steady.slot);
+        steady.one.receive(2, relay);
+    }
     assert_eq!(steady.one.count(metrics::ROUTES_FAILED), 0);
 }
 
