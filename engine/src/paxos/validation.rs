@@ -154,6 +154,10 @@ impl Validator {
         if [from, self.own].contains(&accept.ballot.replica) {
             return Err(Violation::Ballot);
         }
+        // A relay vouches only for the value that it sends.
+        if accept.commit_index > accept.slot {
+            return Err(Violation::Slot);
+        }
         self.accept(accept.ballot.replica, accept)
     }
 

@@ -192,3 +192,15 @@ fn nobody_relays_to_or_for_itself_or_to_no_replica() {
         );
     }
 }
+
+#[test]
+fn a_relay_cannot_call_later_slots_chosen() {
+    let mut one = with_values(&["a", "b"]);
+    let Message::Relayed(mut passed) = relayed(leader(), 1, value("a")) else {
+        unreachable!()
+    };
+    passed.commit_index = Slot(2);
+    one.receive(3, Message::Relayed(passed));
+    assert_eq!(one.count(metrics::MESSAGES_REFUSED_SLOT), 1);
+    assert_eq!(one.replica.commit_index(), Slot::ZERO);
+}
