@@ -291,11 +291,6 @@ impl Fault {
         matches!(self.verb(), Some(Verb::Freeze | Verb::SlowDisk))
     }
 
-    /// Whether records of a WAL become unreadable.
-    pub fn damages_records(&self) -> bool {
-        self.verb() == Some(Verb::Corrupt)
-    }
-
     /// Why the fault does not fit a run of this size and length, if it does not.
     pub fn check(&self, replicas: u8, seconds: u32) -> Result<(), String> {
         let window_ms = u64::from(seconds) * 1_000;

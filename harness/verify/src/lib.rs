@@ -52,7 +52,7 @@ mod tests;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use synod_engine::ids::{ReplicaId, Slot};
+use synod_engine::ids::{ReplicaId, ReplicaSet, Slot};
 use synod_node::choices::MachineChoice;
 use synod_records::verdict::{ClientAccount, Verdict};
 
@@ -72,8 +72,8 @@ pub struct Evidence {
     /// How many disks must have a slot before it counts as chosen.
     pub quorum: usize,
     pub replicas: Vec<ReplicaEvidence>,
-    /// Bytes of the WALs were damaged on purpose: holes are no findings, as long as they were repaired.
-    pub holes: bool,
+    /// The replicas whose WALs were damaged on purpose. Their holes are no findings, as long as they were repaired.
+    pub damaged: ReplicaSet,
     /// What each client submitted, and which replies it had.
     pub clients: Vec<ClientAccount>,
 }
@@ -198,7 +198,8 @@ fn read_each(evidence: &Evidence) -> anyhow::Result<Vec<(Slots, Vec<Kept>)>> {
 }
 
 fn read_disk(evidence: &Evidence, replica: &ReplicaEvidence) -> anyhow::Result<(Slots, Vec<Kept>)> {
-    let (id, directory, holes) = (replica.replica, &replica.directory, evidence.holes);
+    let (id, directory) = (replica.replica, &replica.directory);
+    let holes = evidence.damaged.contains(id);
     let kept = snapshots::read(evidence.machine, id, directory, holes)?;
     let covered = kept.last().map_or(Slot::ZERO, |newest| newest.slot);
     let slots = Slots::read(id, directory, evidence.commit_index, holes, covered)?;

@@ -89,12 +89,12 @@ fn each(
             Ok(()) => Ok(()),
             Err(error) => Err(anyhow::Error::from(error.of_file()?)),
         };
-        let content = match whole.and(content) {
-            Err(_) if damage => continue,
-            content => {
-                content.with_context(|| format!("restoring the snapshot of slot {}", slot.0))?
-            }
-        };
+        if damage && whole.is_err() {
+            continue;
+        }
+        let content = whole
+            .and(content)
+            .with_context(|| format!("restoring the snapshot of slot {}", slot.0))?;
         anyhow::ensure!(
             content.slot == slot,
             "the snapshot of slot {} is of slot {}",

@@ -7,7 +7,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, BytesMut};
-use synod_engine::ids::{Ballot, ClusterId, CommandNumber, Lsn, ReplicaId, SessionId, Slot};
+use synod_engine::ids::{
+    Ballot, ClusterId, CommandNumber, Lsn, ReplicaId, ReplicaSet, SessionId, Slot,
+};
 use synod_engine::message::{Accept, Record, Value};
 use synod_engine::seams::Wal;
 use synod_engine::wire::client::Request;
@@ -120,7 +122,7 @@ fn verdict(case: &Case) -> Verdict {
         commit_index: Slot(4),
         quorum: case.logs.len() / 2 + 1,
         replicas,
-        holes: false,
+        damaged: ReplicaSet::EMPTY,
         clients: vec![ClientAccount {
             tag: 7,
             submitted: 8,

@@ -76,7 +76,7 @@ fn verdict(disks: Vec<Disk>, acknowledged: u64) -> anyhow::Result<Verdict> {
         commit_index: Slot(4),
         quorum,
         replicas,
-        holes: false,
+        damaged: ReplicaSet::EMPTY,
         clients: vec![ClientAccount {
             tag: 7,
             submitted: 8,
