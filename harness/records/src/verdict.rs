@@ -78,6 +78,12 @@ impl Verdict {
                 "in slots or states between replicas",
                 "in slots or states between replicas",
             ),
+            (
+                self.malformed,
+                "chosen slot",
+                "holds no batch of commands",
+                "hold no batch of commands",
+            ),
         ];
         let broken = counts.into_iter().filter(|(count, ..)| *count > 0);
         let words = broken.map(|(count, noun, one, many)| {
