@@ -126,6 +126,7 @@ fn chaos_lines(chaos: &ChaosResult) -> String {
         chaos.lost, chaos.duplicated, chaos.disordered, chaos.diverged
     );
     rows.row("checked", &checked);
+    chaos.verification.add_rows(&mut rows);
     rows.row("longest gap", &time(chaos.longest_gap_ms * 1e3));
     rows.text
 }

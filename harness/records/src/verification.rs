@@ -1,7 +1,8 @@
 //! How the disks of a run were checked.
 
 use serde::{Deserialize, Serialize};
-use synod_process::progress::thousands;
+use synod_process::progress::{counted, thousands};
+use synod_process::table::Rows;
 
 use crate::verdict::Verdict;
 
@@ -61,6 +62,24 @@ impl Verification {
             "of {}: {first} to {last}",
             thousands((self.slots + 1).saturating_sub(from))
         )
+    }
+
+    /// Adds to a table which slots were replayed, and which were not.
+    pub fn add_rows(&self, rows: &mut Rows) {
+        let range = |from: u64, to: u64| format!("slots {} to {}", thousands(from), thousands(to));
+        if self.slots > 0 {
+            let slots = range(self.from_slot, self.slots);
+            let commands = counted(self.commands_executed, "command");
+            rows.row("replayed", &format!("{slots}: {commands}"));
+        }
+        if self.from_slot > 1 {
+            let slots = range(1, self.from_slot - 1);
+            let commands = counted(self.commands_vouched, "command");
+            rows.row(
+                "vouched for",
+                &format!("{slots}: {commands}, by a snapshot only"),
+            );
+        }
     }
 
     /// Of what was found on the disks, in so many seconds.

@@ -92,16 +92,16 @@ fn check_rows(rows: &mut Rows, outcome: &ChaosResult) {
     rows.row(
         "checked",
         &format!(
-            "lost {}, duplicated {}, disordered {}, diverged {} ({} slots in {} WALs in {:.1} s)",
+            "lost {}, duplicated {}, disordered {}, diverged {} ({} WALs in {:.1} s)",
             outcome.lost,
             outcome.duplicated,
             outcome.disordered,
             outcome.diverged,
-            thousands(outcome.verification.slots),
             outcome.replicas,
             outcome.verification.seconds
         ),
     );
+    outcome.verification.add_rows(rows);
     for finding in &outcome.verification.findings {
         rows.row("finding", finding);
     }

@@ -347,7 +347,11 @@ pub fn acknowledged_row(rows: &mut Rows, result: &RunResult) {
 fn check_rows(rows: &mut Rows, result: &RunResult) {
     acknowledged_row(rows, result);
     if let Some(check) = &result.verification {
-        verification_rows(rows, result, check);
+        rows.row("checked", &checked(result, check));
+        if check.power_cuts == 0 {
+            rows.row("", NO_POWER_CUT);
+        }
+        check.add_rows(rows);
     }
     if let Some(history) = &result.history {
         rows.row("linearizable", &history.summary(result.acknowledged_total));
@@ -363,45 +367,26 @@ fn check_rows(rows: &mut Rows, result: &RunResult) {
     }
 }
 
-fn verification_rows(rows: &mut Rows, result: &RunResult, check: &Verification) {
-    rows.row(
-        "checked",
-        &format!(
-            "lost {}, at risk {}, duplicated {}, disordered {}, diverged {}, wrong answers {} ({} in {:.1} s)",
-            thousands(result.lost),
-            thousands(result.at_risk),
-            thousands(result.duplicated),
-            thousands(result.disordered),
-            thousands(result.diverged),
-            thousands(check.reply_blocks_wrong),
-            counted(u64::from(result.replicas), "disk"),
-            check.seconds
-        ),
-    );
-    if check.power_cuts == 0 {
-        rows.row("", NO_POWER_CUT);
+/// Only what was looked for gets a zero.
+fn checked(result: &RunResult, check: &Verification) -> String {
+    let lost = thousands(result.lost);
+    if result.system.known().is_some_and(System::is_external) {
+        let writes = counted(check.commands_executed, "write");
+        return format!("lost {lost} of {writes} read back; no disk was read");
     }
-    if check.slots > 0 {
-        let range = |from: u64, to: u64| format!("slots {} to {}", thousands(from), thousands(to));
-        rows.row(
-            "replayed",
-            &format!(
-                "{}: {}",
-                range(check.from_slot, check.slots),
-                counted(check.commands_executed, "command")
-            ),
-        );
-        if check.from_slot > 1 {
-            rows.row(
-                "vouched for",
-                &format!(
-                    "{}: {} commands, by the session table of a snapshot",
-                    range(1, check.from_slot - 1),
-                    thousands(check.commands_vouched)
-                ),
-            );
-        }
-    }
+    let answers = match check.reply_blocks {
+        0 => "answers not compared".to_owned(),
+        _ => format!("wrong answers {}", thousands(check.reply_blocks_wrong)),
+    };
+    format!(
+        "lost {lost}, at risk {}, duplicated {}, disordered {}, diverged {}, {answers} ({} in {:.1} s)",
+        thousands(result.at_risk),
+        thousands(result.duplicated),
+        thousands(result.disordered),
+        thousands(result.diverged),
+        counted(u64::from(result.replicas), "disk"),
+        check.seconds
+    )
 }
 
 /// Tells a disk that stood still from a replica that did.
