@@ -276,10 +276,17 @@ impl OperationLog {
             operations: self.0.len() as u64,
             keys: keys.len() as u64,
             unknown: open.count() as u64,
+            full_after_ms: self.full_after_ms(OPERATIONS_MAX),
             linearizable,
             finding,
             seconds: started.elapsed().as_secs_f64(),
         })
+    }
+
+    /// Faults that came later are not in the history.
+    fn full_after_ms(&self, operations_max: usize) -> Option<u64> {
+        let (first, last) = (self.0.first()?, self.0.get(operations_max - 1)?);
+        Some(last.invoked_ns.saturating_sub(first.invoked_ns) / 1_000_000)
     }
 }
 
@@ -339,6 +346,15 @@ mod tests {
         let result = log.check(directory.path()).unwrap();
         assert!(directory.path().join("history.jsonl").is_file());
         result
+    }
+
+    #[test]
+    fn a_history_that_is_full_tells_how_long_it_is() {
+        let mut log = OperationLog::default();
+        for client in 1..=3 {
+            OperationRecorder::new(client, 0).next(Kind::Any, 1, client * 5_000_000, &mut log);
+        }
+        assert_eq!([3, 4].map(|max| log.full_after_ms(max)), [Some(10), None]);
     }
 
     #[test]

@@ -14,6 +14,9 @@ pub struct HistoryResult {
     /// Operations without a reply: they may have taken effect at any time, or never.
     #[serde(default)]
     pub unknown: u64,
+    /// Present if the history was full before the load ended: for how long operations were recorded, from the first one on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full_after_ms: Option<u64>,
     /// `null` if it could not be decided.
     pub linearizable: Option<bool>,
     /// Why it is not linearizable, or why that could not be decided.
@@ -48,8 +51,11 @@ impl HistoryResult {
             None => "NOT DECIDED",
         };
         let share = self.operations as f64 * 100.0 / commands.max(1) as f64;
+        let part = self.full_after_ms.map_or(String::new(), |ms| {
+            format!(" and ONLY OF THE FIRST {:.1} s", ms as f64 / 1e3)
+        });
         format!(
-            "{verdict}: {} commands on {} keys, {share:.2} % of all, {} of unknown outcome, checked in {:.2} s",
+            "{verdict}: {} commands on {} keys, {share:.2} % of all{part}, {} of unknown outcome, checked in {:.2} s",
             thousands(self.operations),
             self.keys,
             self.unknown,
