@@ -76,7 +76,15 @@ impl Finished {
             "this machine does not let you make network namespaces",
             "/dev/net/tun cannot be opened",
         ];
-        self.code == Some(2) && reasons.iter().any(|why| self.complaint().contains(why))
+        let lacks =
+            self.code == Some(2) && reasons.iter().any(|why| self.complaint().contains(why));
+        if lacks {
+            // What `eprintln!` writes is hidden if the test passes.
+            let test = std::thread::current();
+            let (test, why) = (test.name().unwrap_or("a test"), self.complaint());
+            let _ = writeln!(std::io::stderr(), "left out: {test}: {why}");
+        }
+        lacks
     }
 
     /// Whether all that is wrong with a run is that something came late.

@@ -90,7 +90,7 @@ fn check_values(command: &Command) -> Result<(), String> {
 fn check_test(arguments: &[&str]) -> Result<(), String> {
     let mut package = "synod-harness".to_owned();
     let mut tests = Vec::new();
-    let mut rest = arguments.iter().take_while(|word| **word != "--");
+    let mut rest = arguments.iter();
     while let Some(word) = rest.next() {
         let mut value = || rest.next().map_or("", |value| *value);
         match *word {
@@ -102,14 +102,19 @@ fn check_test(arguments: &[&str]) -> Result<(), String> {
                     return Err(format!("there is no {path}"));
                 }
             }
-            "--features" | "--profile" => {
+            "--features" | "--profile" | "--exclude" | "--test-threads" => {
                 value();
             }
             flag if flag.starts_with('-') => {}
             filter => {
                 // `disks::` are all tests of a module.
                 let name = filter.trim_end_matches("::");
-                let names = |file: &File| file.path.contains(name) || file.text.contains(name);
+                let names = |file: &File| {
+                    let tests = file.text.split("test]").skip(1);
+                    let mut names =
+                        tests.filter_map(|test| test.split_once("fn ")?.1.split('(').next());
+                    file.path.contains(name) || names.any(|test| test.contains(name))
+                };
                 if !files().iter().any(|file| file.is("rs") && names(file)) {
                     return Err(format!("no test is called {filter}"));
                 }
@@ -148,6 +153,7 @@ fn a_command_that_nobody_can_run_is_found() {
         "cargo run --release -- rum",
         "cargo test -p synod-nothing",
         "cargo test -p synod-harness --test nothing",
+        "cargo test -- --ignored unwrap_or",
         &format!("cargo test {}", ["no", "such", "test"].join("_of_")),
     ] {
         assert!(found(wrong), "{wrong}");

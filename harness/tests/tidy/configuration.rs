@@ -77,39 +77,37 @@ pub fn problems(page: &str) -> Vec<String> {
         problems.extend(differences(heading, page, &known(table, reader)));
     }
     let limits = format!("{:?}", Limits::default());
-    problems.extend(wrong_defaults(
-        &documented(page, "### [limits]"),
-        &limits,
-        1,
-    ));
-    let keys = documented(page, "### [timers]");
-    for (suffix, unit) in [("_ms: ", 1_000_000), ("_us: ", 1_000)] {
-        let timers = format!("{:?}", Timers::default()).replace("_ns: ", suffix);
-        problems.extend(wrong_defaults(&keys, &timers, unit));
-    }
+    let limits = format!(
+        "{limits}, clients_max: {}",
+        synod_transport::Limits::default().clients_max
+    );
+    problems.extend(wrong_defaults(&documented(page, "### [limits]"), &limits));
+    let timers = format!("{:?}", Timers::default())
+        .replace("interval_ns", "lease_ns")
+        .replace("drift_ppm", "clock_drift_ppm")
+        .replace("margin_ns", "lease_margin_ns");
+    problems.extend(wrong_defaults(&documented(page, "### [timers]"), &timers));
     problems
 }
 
-/// `defaults` is a struct as `{:?}` prints it, with values in units of which `unit` make one of the page's.
-fn wrong_defaults(documented: &BTreeMap<String, String>, defaults: &str, unit: u64) -> Vec<String> {
+/// `defaults` is a struct as `{:?}` prints it, with times in nanoseconds.
+fn wrong_defaults(documented: &BTreeMap<String, String>, defaults: &str) -> Vec<String> {
     let fields = defaults.split(['{', ',', '}']);
     let fields = fields.filter_map(|field| field.trim().split_once(": "));
-    let mut problems = Vec::new();
-    for (name, value) in fields {
-        // A struct within it only has a name.
-        let Ok(value) = value.parse::<u64>() else {
-            continue;
+    let fields: BTreeMap<&str, &str> = fields.collect();
+    let wrong = documented.iter().filter_map(|(key, written)| {
+        let (field, unit) = match key.rsplit_once('_') {
+            Some((name, "ms")) => (format!("{name}_ns"), 1_000_000),
+            Some((name, "us")) => (format!("{name}_ns"), 1_000),
+            _ => (key.clone(), 1),
         };
-        let value = (value / unit).to_string();
-        if let Some(written) = documented.get(name)
-            && *written != value
-        {
-            problems.push(format!(
-                "docs/configuration.md: the default of `{name}` is {value}, not {written}"
-            ));
-        }
-    }
-    problems
+        let value = fields.get(&*field).and_then(|it| it.parse::<u64>().ok());
+        let value = value.map_or("unknown".to_owned(), |it| (it / unit).to_string());
+        (value != *written).then(|| {
+            format!("docs/configuration.md: the default of `{key}` is {value}, not {written}")
+        })
+    });
+    wrong.collect()
 }
 
 #[test]
@@ -119,14 +117,10 @@ fn a_key_that_is_missing_gone_or_has_another_default_is_found() {
     let found = differences("## A", page, &BTreeSet::from(known));
     assert_eq!(found.len(), 2, "{found:?}");
     assert!(found[0].contains("`new` is missing") && found[1].contains("no `old`"));
-    let keys = documented(page, "## A");
-    assert!(wrong_defaults(&keys, "Limits { one: 2, two: 2 }", 1).is_empty());
-    assert_eq!(
-        wrong_defaults(&keys, "Limits { one: 2000 }", 1_000),
-        [""; 0]
-    );
-    assert_eq!(
-        wrong_defaults(&keys, "Limits { two: 3, other: 4 }", 1).len(),
-        1
-    );
+    let keys = documented(&page.replace("`old`", "`wait_ms`"), "## A");
+    let wrong =
+        |fields: &str| wrong_defaults(&keys, &format!("Limits {{ one: 2, {fields} }}")).len();
+    assert_eq!(wrong("two: 2, wait_ns: 1000000, other: 4"), 0);
+    assert_eq!(wrong("two: 3, wait_ns: 1000"), 2);
+    assert_eq!(wrong("two: 2"), 1, "a key is not passed over");
 }

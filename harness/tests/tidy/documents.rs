@@ -54,15 +54,14 @@ pub fn strangers_on_the_map(map: &str) -> Vec<String> {
         for name in prose.split('`').skip(1).step_by(2) {
             let is_module = |file: &File| {
                 let within = file.path.strip_prefix(&format!("{folder}/src/"));
-                within.is_some_and(|path| {
-                    path.split('/')
-                        .any(|part| part.trim_end_matches(".rs") == name)
-                })
+                let within = within.map(|path| format!("/{}/", path.trim_end_matches(".rs")));
+                within.is_some_and(|path| path.contains(&format!("/{name}/")))
             };
             let is_word = name
                 .chars()
-                .all(|letter| letter.is_ascii_lowercase() || letter == '_');
-            if is_word && !files().iter().any(is_module) {
+                .all(|letter| letter.is_ascii_lowercase() || "_/".contains(letter));
+            let is_crate = name.contains('/') && root().join(name).is_dir();
+            if is_word && !is_crate && !files().iter().any(is_module) {
                 problems.push(format!(
                     "ARCHITECTURE.md: `{folder}` has no module `{name}`"
                 ));
@@ -223,8 +222,10 @@ fn a_page_that_nobody_finds_is_found() {
 
 #[test]
 fn a_module_that_is_gone_is_found_on_the_map() {
-    let map =
-        "# Map\n### `engine`\n`driver` and `nothing` in `some/file.rs`\n- `this` is no module\n";
+    let map = "# Map\n### `engine`\n`driver`, `paxos/relay` and `paxos/nothing` in `some/file.rs`\n- `this` is no module\n";
     let found = strangers_on_the_map(map);
-    assert_eq!(found, ["ARCHITECTURE.md: `engine` has no module `nothing`"]);
+    assert_eq!(
+        found,
+        ["ARCHITECTURE.md: `engine` has no module `paxos/nothing`"]
+    );
 }
