@@ -453,3 +453,29 @@ fn a_comparison_names_folders_below_its_own() {
         &["comparison.json", "is not a folder below it"],
     );
 }
+
+#[test]
+fn a_page_has_no_zero_that_nobody_has_counted() {
+    let directory = directory();
+    let page_of = |name: &str| {
+        let page = directory.path().join("report.html");
+        succeeded(run(&[
+            "report",
+            text(&published(name)),
+            "--out",
+            text(&page),
+        ]));
+        std::fs::read_to_string(page).expect("written")
+    };
+    let server = page_of("servers/runs/etcd-batched-own-n3-128B-c1024-1");
+    let library = page_of("reads-lease/runs/openraft-quic-n3-100B-c1024-1");
+    for part in [
+        "0 repeated",
+        "Slots that differ",
+        "0 elections",
+        "Answers to reads",
+    ] {
+        assert!(library.contains(part) && !server.contains(part), "{part}");
+    }
+    assert!(server.contains("208,896 read back"));
+}

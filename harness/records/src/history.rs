@@ -43,6 +43,12 @@ impl HistoryResult {
         }
     }
 
+    /// What has to follow the number of operations if they don't cover the whole load.
+    pub fn part(&self) -> String {
+        let seconds = self.full_after_ms.map(|ms| ms as f64 / 1e3);
+        seconds.map_or(String::new(), |s| format!(", ALL IN THE FIRST {s:.1} s"))
+    }
+
     /// In one line; `commands` are all that were acknowledged.
     pub fn summary(&self, commands: u64) -> String {
         let verdict = match self.linearizable {
@@ -51,11 +57,9 @@ impl HistoryResult {
             None => "NOT DECIDED",
         };
         let share = self.operations as f64 * 100.0 / commands.max(1) as f64;
-        let part = self.full_after_ms.map_or(String::new(), |ms| {
-            format!(" and ONLY OF THE FIRST {:.1} s", ms as f64 / 1e3)
-        });
+        let part = self.part();
         format!(
-            "{verdict}: {} commands on {} keys, {share:.2} % of all{part}, {} of unknown outcome, checked in {:.2} s",
+            "{verdict}: {} commands on {} keys{part}, {share:.2} % of all, {} of unknown outcome, checked in {:.2} s",
             thousands(self.operations),
             self.keys,
             self.unknown,

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use synod_node::choices::Acknowledgement;
+use synod_node::choices::{Acknowledgement, Consistency};
 use synod_node::metrics;
 use synod_process::environment::Environment;
 use synod_process::numbers::ratio;
@@ -301,6 +301,22 @@ impl RunResult {
 
     pub fn has_failed(&self) -> bool {
         !self.ok || !self.problems.is_empty()
+    }
+
+    /// Whether the system is a server of another project, whose disks and counters are not read.
+    pub fn is_external(&self) -> bool {
+        self.system.known().is_some_and(System::is_external)
+    }
+
+    /// Whether the replicas were asked what they did. If not, the zeros for syncs and elections mean nothing.
+    pub fn has_counters(&self) -> bool {
+        !self.is_external() && (self.incomplete.is_none() || !self.replica_counters.is_empty())
+    }
+
+    /// Whether there were reads outside the log, which no replay repeats, and no history of them.
+    pub fn has_unchecked_reads(&self) -> bool {
+        let has_queries = |mix: Mix| mix.reads > 0.0 && mix.consistency != Consistency::Log;
+        self.mix.is_some_and(has_queries) && self.history.is_none()
     }
 
     /// Whether the logs made new files beside the load, for more than a tenth of those that they began. A file costs the disk time whether

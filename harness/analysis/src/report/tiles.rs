@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use synod_records::experiment::Experiment;
+use synod_records::history::HistoryResult;
 use synod_records::load_result::KindLatencies;
 use synod_records::run_folder::RunFolder;
 
@@ -153,35 +154,47 @@ fn cost_tiles(run: &RunFolder) -> Vec<Markup> {
     let unattributed = result.unattributed_cpu_us_per_command;
     let unattributed = unattributed.map(|us| format!(", unattributed {}", format::micros(us)));
     let plural = if result.elections == 1 { "" } else { "s" };
-    vec![
-        tile(
-            "Replica CPU / command",
-            &format::micros(result.replica_cpu_us_per_command),
-            &format!(
-                "clients {}{}",
-                format::micros(result.client_cpu_us_per_command),
-                unattributed.unwrap_or_default()
-            ),
-        ),
-        tile(
-            "Commands / sync",
-            &format::count(result.commands_per_sync),
-            &format!("{} election{plural}", result.elections),
-        ),
-    ]
+    let replicas = match result.replica_cpu_us_per_command {
+        0.0 => "not measured".to_owned(),
+        us => format::micros(us),
+    };
+    let clients = format::micros(result.client_cpu_us_per_command);
+    let others = format!("clients {clients}{}", unattributed.unwrap_or_default());
+    let mut tiles = vec![tile("Replica CPU / command", &replicas, &others)];
+    if result.has_counters() {
+        let commands = format::count(result.commands_per_sync);
+        let elections = format!("{} election{plural}", result.elections);
+        tiles.push(tile("Commands / sync", &commands, &elections));
+    }
+    tiles
+}
+
+fn history_tile(history: &HistoryResult) -> Markup {
+    let Some(problem) = history.problem() else {
+        let operations = format::thousands(history.operations);
+        let checked = format!("{operations} operations{}", history.part());
+        return tile("Linearizable", "yes", &checked);
+    };
+    let verdict = if history.is_wrong() {
+        "no"
+    } else {
+        "not decided"
+    };
+    bad_tile("Linearizable", verdict, &problem)
 }
 
 fn check_tiles(run: &RunFolder) -> Vec<Markup> {
     let result = &run.result;
     let mut tiles = vec![count_tile("Failed commands", result.failed, "")];
-    tiles.extend(result.history.as_ref().map(|history| {
-        let checked = format!("{} operations", format::thousands(history.operations));
-        match history.problem() {
-            None => tile("Linearizable", "yes", &checked),
-            Some(problem) => bad_tile("Linearizable", "no", &problem),
-        }
-    }));
-    if is_load(run) {
+    tiles.extend(result.history.as_ref().map(history_tile));
+    if result.has_unchecked_reads() {
+        tiles.push(tile(
+            "Answers to reads",
+            "not checked",
+            "see --check-history",
+        ));
+    }
+    if is_load(run) || result.is_external() {
         tiles.extend(result.verification.as_ref().map(|check| {
             let read_back = format!("{} read back", format::thousands(check.commands_executed));
             count_tile("Lost writes", result.lost, &read_back)

@@ -171,23 +171,23 @@ pub fn spent_rows(rows: &mut Rows, result: &RunResult) {
     let unattributed = result.unattributed_cpu_us_per_command;
     let unattributed =
         unattributed.map(|us| format!(", and about {us} µs in no process's account"));
+    let replicas = match result.replica_cpu_us_per_command {
+        0.0 => "not measured".to_owned(),
+        us => format!("{us} µs"),
+    };
     rows.row(
         "CPU",
         &format!(
-            "replicas {} µs, clients {} µs per command{}",
-            result.replica_cpu_us_per_command,
+            "replicas {replicas}, clients {} µs per command{}",
             result.client_cpu_us_per_command,
             unattributed.unwrap_or_default()
         ),
     );
-    rows.row(
-        "syncs",
-        &format!(
-            "{} over all replicas, with {} commands each on average",
-            thousands(result.syncs),
-            result.commands_per_sync
-        ),
-    );
+    if result.has_counters() {
+        let (syncs, commands) = (thousands(result.syncs), result.commands_per_sync);
+        let text = format!("{syncs} over all replicas, with {commands} commands each on average");
+        rows.row("syncs", &text);
+    }
 }
 
 fn cost_rows(rows: &mut Rows, result: &RunResult) {
@@ -231,7 +231,9 @@ fn cost_rows(rows: &mut Rows, result: &RunResult) {
         );
         rows.row("detection", &text);
     }
-    rows.row("elections", &result.elections.to_string());
+    if result.has_counters() {
+        rows.row("elections", &result.elections.to_string());
+    }
     early_row(rows, result);
     throttle_row(rows, &result.replica_counters);
     rows.blank();
@@ -315,7 +317,8 @@ fn minute_rows(rows: &mut Rows, result: &RunResult) {
     for (minute, number) in result.minutes.iter().zip(1..) {
         let most = |of: fn(&Taken) -> u64| minute.replicas.iter().map(of).max();
         let taken = most(|taken| taken.memory_bytes).zip(most(|taken| taken.disk_bytes));
-        // Other machines are not looked at.
+        // Other machines are not looked at, and neither are the servers of other projects.
+        let taken = taken.filter(|taken| *taken != (0, 0));
         let taken = taken.map_or_else(String::new, |(memory, disk)| {
             let (memory, disk) = (memory >> 20, disk >> 20);
             format!("  largest replica: memory {memory:>6} MiB  disk {disk:>6} MiB")
@@ -352,6 +355,12 @@ fn check_rows(rows: &mut Rows, result: &RunResult) {
             rows.row("", NO_POWER_CUT);
         }
         check.add_rows(rows);
+        if result.has_unchecked_reads() {
+            rows.row(
+                "reads",
+                "their answers were not checked; see --check-history",
+            );
+        }
     }
     if let Some(history) = &result.history {
         rows.row("linearizable", &history.summary(result.acknowledged_total));
@@ -370,7 +379,7 @@ fn check_rows(rows: &mut Rows, result: &RunResult) {
 /// Only what was looked for gets a zero.
 fn checked(result: &RunResult, check: &Verification) -> String {
     let lost = thousands(result.lost);
-    if result.system.known().is_some_and(System::is_external) {
+    if result.is_external() {
         let writes = counted(check.commands_executed, "write");
         return format!("lost {lost} of {writes} read back; no disk was read");
     }

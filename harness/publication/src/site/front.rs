@@ -114,7 +114,8 @@ fn how_sure(site: &Site<'_>, calibration: &Calibration, headline: &Collection) -
     let mut sentences = vec![
         format!(
             "Each of the {} runs was checked afterwards: {} commands were replayed or read back, and a snapshot vouched for {} more. \
-             The checks found {wrong} that were lost, repeated or reordered; servers of other projects are only checked for losses.",
+             The checks found {wrong} that were lost, repeated or reordered; servers of other projects are only checked for losses, \
+             and reads outside the log only where a history was recorded.",
             runs.len(),
             format::count(replayed as f64),
             format::count(vouched as f64)
