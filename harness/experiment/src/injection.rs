@@ -212,6 +212,7 @@ impl Scene<'_> {
             gap_ms: None,
             recovered_after_ms: None,
             full_after_ms: None,
+            unjudged: false,
         };
         let progress = self.injector.progress;
         progress.step(&format!("{fault}: {}", report.who()));

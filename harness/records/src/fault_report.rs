@@ -42,6 +42,9 @@ pub struct FaultReport {
     /// The same for the throughput alone, in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full_after_ms: Option<u64>,
+    /// Present if no recovery could have been seen: the fault began at the start, or just before the next one or the end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unjudged: bool,
 }
 
 impl FaultReport {
@@ -74,6 +77,9 @@ impl FaultReport {
             (Some(ms), _) => format!("throughput and p99 back at 90 % after {}", seconds(ms)),
             (None, Some(ms)) => format!("full throughput after {}", seconds(ms)),
             (None, None) if self.fault.is_empty() => String::new(),
+            (None, None) if self.unjudged => {
+                "too close to the start, the next fault or the end to be judged".into()
+            }
             (None, None) => "DID NOT RECOVER".into(),
         }
     }

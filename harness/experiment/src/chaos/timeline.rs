@@ -187,6 +187,7 @@ mod tests {
             gap_ms: None,
             recovered_after_ms: None,
             full_after_ms: None,
+            unjudged: false,
         };
         let timeline = Timeline::new(&history, 300);
         let faults = [fault];

@@ -59,6 +59,8 @@ pub fn attribute(faults: &mut [FaultReport], stalls: &[(u64, u64)], timeline: &T
             index,
         );
         let quiet_until_ms = own.map_or(from_ms, |(_, end)| (end / 1_000_000).max(from_ms));
+        let intervals = (until_ms / INTERVAL_MS).saturating_sub(from_ms.div_ceil(INTERVAL_MS));
+        fault.unjudged = (usual.as_ref()).is_none_or(|usual| intervals < usual.intervals as u64);
         fault.recovered_after_ms = usual
             .as_ref()
             .and_then(|usual| service.back_from(quiet_until_ms, until_ms, usual))
@@ -237,6 +239,7 @@ mod tests {
             gap_ms: None,
             recovered_after_ms: None,
             full_after_ms: None,
+            unjudged: false,
         }
     }
 
@@ -361,5 +364,13 @@ mod tests {
         );
         assert_eq!(faults[0].gap_ms, Some(900.0));
         assert_eq!(faults[0].recovered_after_ms, None);
+        assert!(faults[0].unjudged);
+    }
+
+    #[test]
+    fn a_fault_is_not_judged_if_the_next_one_or_the_end_follows_at_once() {
+        let mut faults = [1_000, 1_000, 1_500, 2_600].map(fault);
+        attribute(&mut faults, &[], &timeline(&[100; 30], 0..0));
+        assert_eq!(faults.map(|it| it.unjudged), [true, false, false, true]);
     }
 }
