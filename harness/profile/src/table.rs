@@ -90,7 +90,9 @@ pub fn events(before: &Readings, after: &Readings, commands: u64) -> Vec<EventRa
         after.saturating_sub(before) as f64
     };
     let (commands, slots) = (commands as f64, since(metrics::APPLIED));
-    let rates = EVENTS.iter().map(|metric| EventRate {
+    // A replica over TCP has no counter for the calls of a UDP socket, for example.
+    let counted = EVENTS.iter().filter(|metric| after.get(metric).is_some());
+    let rates = counted.map(|metric| EventRate {
         metric: metric.name.to_owned(),
         per_command: ratio(since(metric), commands),
         per_slot: ratio(since(metric), slots),
