@@ -46,28 +46,34 @@ pub enum DataFault {
     Removed,
 }
 
-/// Returns when it began as well: the others have to be complete before.
+/// Waits until the others have what the replica is about to lose. Returns why the fault can't begin, if they never do.
+pub async fn prepare(
+    cluster: &mut Cluster<'_>,
+    verb: Verb,
+    id: ReplicaId,
+) -> anyhow::Result<Option<&'static str>> {
+    if verb != Verb::FillDisk && !converged(cluster).await? {
+        return Ok(Some(
+            "the replicas never held the same state, each with its vote",
+        ));
+    }
+    if verb == Verb::Corrupt {
+        outrun_snapshot(cluster, id).await;
+    }
+    Ok(None)
+}
+
+/// Follows [`prepare`].
 pub async fn begin(
     cluster: &mut Cluster<'_>,
     verb: Verb,
     id: ReplicaId,
     mut random: Random,
-) -> anyhow::Result<(Instant, DataFault)> {
-    if verb == Verb::FillDisk {
-        let at = Instant::now();
-        return Ok((at, fill_disk(cluster, id).await?));
-    }
-    let complete = converged(cluster).await?;
-    if complete && verb == Verb::Corrupt {
-        outrun_snapshot(cluster, id).await;
-    }
-    let at = Instant::now();
-    if !complete {
-        let why = "the replicas never held the same state, each with its vote";
-        return Ok((at, DataFault::None(why)));
-    }
-    let fault = match verb {
+) -> anyhow::Result<DataFault> {
+    Ok(match verb {
+        Verb::FillDisk => fill_disk(cluster, id).await?,
         Verb::Outdate => {
+            let at = Instant::now();
             cluster.kill(&[id]).await?;
             DataFault::Outdated(at)
         }
@@ -90,8 +96,7 @@ pub async fn begin(
             }
         }
         other => anyhow::bail!("`{}` costs no data", other.name()),
-    };
-    Ok((at, fault))
+    })
 }
 
 pub async fn end(

@@ -106,11 +106,17 @@ impl<'a, 'c> ReplicaLane<'a, 'c> {
             "the data of replica {} can't be touched while its disk is slowed down: let the `slow-disk` end before this fault begins",
             id.0
         );
+        if let Some(obstacle) = data::prepare(self.cluster, verb, id).await? {
+            return Ok((Instant::now(), DataFault::None(obstacle)));
+        }
+        // Not earlier, since the replica has worked during that wait.
+        self.carry_counters(&[id]).await?;
+        let at = Instant::now();
         let begun = data::begin(self.cluster, verb, id, self.scene.random(fault)).await?;
-        if let (DataFault::None(_), Some(counters)) = (&begun.1, &mut self.counters) {
+        if let (DataFault::None(_), Some(counters)) = (&begun, &mut self.counters) {
             counters.survived(id);
         }
-        Ok(begun)
+        Ok((at, begun))
     }
 
     /// A counter starts again from zero with its process.
@@ -136,7 +142,9 @@ impl FaultLane for ReplicaLane<'_, '_> {
         let first = *replicas.first().context("there is a replica")?;
         if verb.ends_process() || *verb == Verb::BlockLog {
             self.cluster.expect_thawed(&replicas)?;
-            self.carry_counters(&replicas).await?;
+            if !verb.costs_data() {
+                self.carry_counters(&replicas).await?;
+            }
         }
         if *verb == Verb::SlowDisk {
             self.slowed.extend(&replicas);
