@@ -453,6 +453,18 @@ fn a_stream_skips_what_its_peer_has_fetched_and_acknowledged() {
     assert_eq!(leader.next_for(&config, &slots(9, 4)), Some((TWO, Slot(8))));
 }
 
+/// They have left memory because of that heartbeat, so the stream would end at them.
+#[test]
+fn it_also_skips_chosen_values_that_only_wait_for_the_disk_of_its_peer() {
+    let (config, slots) = (config(), slots(9, 8));
+    let mut leader = Leader::new(leads(), &config, Time(0), Slot(10), Slot(10));
+    leader.stream_from(Time(0), TWO, Slot(4));
+    let mut beat = heartbeat(leads(), 7, 7);
+    beat.stored = Slot(3);
+    leader.on_heartbeat(Time(1), TWO, &beat, &slots, &config);
+    assert_eq!(leader.next_for(&config, &slots), Some((TWO, Slot(8))));
+}
+
 #[test]
 fn no_value_is_believed_to_take_less_than_a_round_trip() {
     let (config, mut round_trips) = (config(), RoundTrips::default());

@@ -92,6 +92,10 @@ impl Leader {
             peer.silence = Silence::since(now);
             peer.patience.resends = 0;
         }
+        // Chosen values that it has fetched leave memory now, although they may still wait for its disk. The stream would end at them.
+        if peer.is_streaming() {
+            peer.next = peer.next.max(received.min(slots.commit_index()).next());
+        }
         if peer
             .lag
             .observe(now, heartbeat, own, peer.round_trip_ns, config)
