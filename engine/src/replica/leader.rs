@@ -189,9 +189,12 @@ impl Replica {
         let next = commit_index.next();
         let barrier = Slot(next.0 + values.len() as u64 - 1);
         let mut leader = Leader::new(candidate.ballot, &self.config, now, next, barrier);
-        for (replica, commit_index) in candidate.commit_indexes(self.slots.members()) {
-            if commit_index.next() >= self.slots.base() {
-                leader.stream_from(now, replica, commit_index.next());
+        for (replica, promised_at) in candidate.commit_indexes(self.slots.members()) {
+            // It may have caught up since its promise.
+            let reported = self.peer_commit_indexes.reported(replica).min(commit_index);
+            let mut firsts = [promised_at, reported].map(Slot::next).into_iter();
+            if let Some(first) = firsts.find(|first| *first >= self.slots.base()) {
+                leader.stream_from(now, replica, first);
             }
         }
         leader.follow_round_trips(now, &self.election.round_trips, &self.config);

@@ -1,7 +1,7 @@
 //! What keeps the time without a leader short. No election timeout runs out in these tests.
 
 use synod_engine::ids::{Ballot, ReplicaId, Slot, Time};
-use synod_engine::message::{HeartbeatRole, Message, Prepare};
+use synod_engine::message::{HeartbeatRole, Message, Prepare, Value};
 use synod_engine::output::Outgoing;
 use synod_engine::replica::Input;
 use synod_engine::seams::RoundTrip;
@@ -171,4 +171,17 @@ fn a_leader_does_not_stand_against_the_successor_that_it_has_asked() {
     one.receive(2, heartbeat(own, HeartbeatRole::Leaderless, 1));
     one.at(20).tick();
     assert_eq!(one.role(), HeartbeatRole::Leaderless);
+}
+
+#[test]
+fn a_new_leader_streams_to_a_follower_that_has_caught_up_since_its_promise() {
+    let mut one = One::new(config(5));
+    let own = one.stand();
+    one.receive(3, chosen(1, &["a"]));
+    one.receive(2, promise(own, 0, &[]));
+    for peer in 2..=5 {
+        one.receive(peer, heartbeat(own, HeartbeatRole::Leaderless, 1));
+    }
+    let sent = one.receive(3, promise(own, 1, &[]));
+    assert_eq!(sent, [to(&[2, 3], accept(own, 2, 1, Value::new()))]);
 }
