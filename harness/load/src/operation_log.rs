@@ -276,7 +276,7 @@ impl OperationLog {
             operations: self.0.len() as u64,
             keys: keys.len() as u64,
             unknown: open.count() as u64,
-            full_after_ms: self.full_after_ms(OPERATIONS_MAX),
+            recorded_ms: self.recorded_ms(OPERATIONS_MAX),
             linearizable,
             finding,
             seconds: started.elapsed().as_secs_f64(),
@@ -284,7 +284,7 @@ impl OperationLog {
     }
 
     /// Faults that came later are not in the history.
-    fn full_after_ms(&self, operations_max: usize) -> Option<u64> {
+    fn recorded_ms(&self, operations_max: usize) -> Option<u64> {
         let (first, last) = (self.0.first()?, self.0.get(operations_max - 1)?);
         Some(last.invoked_ns.saturating_sub(first.invoked_ns) / 1_000_000)
     }
@@ -354,7 +354,7 @@ mod tests {
         for client in 1..=3 {
             OperationRecorder::new(client, 0).next(Kind::Any, 1, client * 5_000_000, &mut log);
         }
-        assert_eq!([3, 4].map(|max| log.full_after_ms(max)), [Some(10), None]);
+        assert_eq!([3, 4].map(|max| log.recorded_ms(max)), [Some(10), None]);
     }
 
     #[test]

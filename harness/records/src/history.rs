@@ -15,8 +15,12 @@ pub struct HistoryResult {
     #[serde(default)]
     pub unknown: u64,
     /// Present if the history was full before the load ended: for how long operations were recorded, from the first one on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub full_after_ms: Option<u64>,
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        alias = "full_after_ms"
+    )]
+    pub recorded_ms: Option<u64>,
     /// `null` if it could not be decided.
     pub linearizable: Option<bool>,
     /// Why it is not linearizable, or why that could not be decided.
@@ -45,7 +49,7 @@ impl HistoryResult {
 
     /// What has to follow the number of operations if they don't cover the whole load.
     pub fn part(&self) -> String {
-        let seconds = self.full_after_ms.map(|ms| ms as f64 / 1e3);
+        let seconds = self.recorded_ms.map(|ms| ms as f64 / 1e3);
         seconds.map_or(String::new(), |s| format!(", ALL IN THE FIRST {s:.1} s"))
     }
 

@@ -158,7 +158,7 @@ fn linearizability(measured: &Measured, answered: u64) -> HistoryResult {
         operations: measured.operations,
         keys: measured.keys,
         unknown: measured.operations.saturating_sub(answered),
-        full_after_ms: None,
+        recorded_ms: None,
         linearizable,
         finding: measured.checked.as_ref().err().map(ToString::to_string),
         seconds: measured.check_seconds,
