@@ -154,10 +154,8 @@ fn cost_tiles(run: &RunFolder) -> Vec<Markup> {
     let unattributed = result.unattributed_cpu_us_per_command;
     let unattributed = unattributed.map(|us| format!(", unattributed {}", format::micros(us)));
     let plural = if result.elections == 1 { "" } else { "s" };
-    let replicas = match result.replica_cpu_us_per_command {
-        0.0 => "not measured".to_owned(),
-        us => format::micros(us),
-    };
+    let replicas = Figure::ReplicaCpu.of_run(result);
+    let replicas = replicas.map_or("not measured".to_owned(), format::micros);
     let clients = format::micros(result.client_cpu_us_per_command);
     let others = format!("clients {clients}{}", unattributed.unwrap_or_default());
     let mut tiles = vec![tile("Replica CPU / command", &replicas, &others)];

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use synod_analysis::figure::Figure;
 use synod_engine::metrics::{
     LONGEST_PERSIST_US, Metric, QUERIES_DEFERRED, QUERIES_EARLY, THROTTLES,
 };
@@ -171,10 +172,8 @@ pub fn spent_rows(rows: &mut Rows, result: &RunResult) {
     let unattributed = result.unattributed_cpu_us_per_command;
     let unattributed =
         unattributed.map(|us| format!(", and about {us} µs in no process's account"));
-    let replicas = match result.replica_cpu_us_per_command {
-        0.0 => "not measured".to_owned(),
-        us => format!("{us} µs"),
-    };
+    let replicas = Figure::ReplicaCpu.of_run(result);
+    let replicas = replicas.map_or("not measured".to_owned(), |us| format!("{us} µs"));
     rows.row(
         "CPU",
         &format!(
