@@ -189,6 +189,17 @@ mod tests {
     }
 
     #[test]
+    fn a_wrong_reply_is_found_in_a_block_of_the_greatest_length() {
+        let first = BLOCK_MIN * BLOCK_MAX + 1;
+        let last = first + 2 * BLOCK_MAX - 1;
+        let told = told(last, 5_000, |number| {
+            reply(number + u64::from(number == last))
+        });
+        let wrong = vec![(first + BLOCK_MAX, last)];
+        assert_eq!(replayed(first - 1, last).compare(&told, last), (wrong, 2));
+    }
+
+    #[test]
     fn blocks_follow_each_other_and_grow_up_to_a_limit() {
         let mut block = Block::of(1);
         for index in 0..300 {
