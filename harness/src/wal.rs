@@ -338,6 +338,7 @@ fn classify(error: OpenError, directory: &Path) -> anyhow::Error {
             "{error}; name the data directory of a replica (`data` in its configuration)"
         )),
         OpenError::Locked { .. }
+        | OpenError::BeingRead { .. }
         | OpenError::Link { .. }
         | OpenError::Version { .. }
         | OpenError::NewerFormat { .. } => usage(error),

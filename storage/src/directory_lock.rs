@@ -60,6 +60,12 @@ fn hold(
 ) -> Result<DirectoryLock, OpenError> {
     match flock(&file, operation) {
         Ok(()) => Ok(DirectoryLock(file)),
+        // The file names the last writer, which has ended if there is room for a reader.
+        Err(Errno::WOULDBLOCK) if flock(&file, FlockOperation::NonBlockingLockShared).is_ok() => {
+            drop(DirectoryLock(file));
+            let path = directory.to_path_buf();
+            Err(OpenError::BeingRead { path })
+        }
         Err(Errno::WOULDBLOCK) => Err(OpenError::Locked {
             path: directory.to_path_buf(),
             holder: holder(&mut file),
@@ -106,6 +112,19 @@ mod tests {
         drop(reader);
         DirectoryLock::take(directory.path()).unwrap();
         drop(inherited);
+    }
+
+    #[test]
+    fn a_reader_is_not_taken_for_the_last_writer_and_is_worth_waiting_for() {
+        let directory = tempfile::tempdir().unwrap();
+        let refusal = || DirectoryLock::take(directory.path()).err().unwrap();
+        let writer = DirectoryLock::take(directory.path()).unwrap();
+        assert!(!refusal().is_worth_repeating());
+        drop(writer);
+        let _reader = DirectoryLock::share(directory.path()).unwrap();
+        let error = refusal();
+        assert!(error.is_worth_repeating(), "{error}");
+        assert!(!error.to_string().contains("in use by"), "{error}");
     }
 
     #[test]

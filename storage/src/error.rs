@@ -50,6 +50,8 @@ pub enum OpenError {
     Remains { path: PathBuf, found: String },
     #[error("{} is in use by {holder}; stop that process first, because a data directory serves one only", path.display())]
     Locked { path: PathBuf, holder: String },
+    #[error("{} is being read, as by `synod wal`; try again when that has ended", path.display())]
+    BeingRead { path: PathBuf },
     #[error(
         "{} is of format version {found}, and this build reads {expected}; use a build that reads it",
         path.display()
@@ -163,12 +165,13 @@ impl OpenError {
         }
     }
 
-    /// Whether the process or the machine lacks something for now, so that another attempt may succeed.
-    pub fn is_shortage(&self) -> bool {
+    /// Whether the process or the machine lacks something for now, or a reader is in the way, so that another attempt may succeed.
+    pub fn is_worth_repeating(&self) -> bool {
         match self {
             OpenError::Io { source, .. }
             | OpenError::Thread { source, .. }
             | OpenError::Uring(source) => is_shortage(source),
+            OpenError::BeingRead { .. } => true,
             _ => false,
         }
     }

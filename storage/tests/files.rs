@@ -172,13 +172,13 @@ fn a_start_that_gets_no_thread_or_no_ring_has_met_a_shortage() {
     refuse(libc::SYS_clone3, vec![], libc::EAGAIN);
     refuse(libc::SYS_clone, vec![], libc::EAGAIN);
     let error = open(config.clone(), &mut |_| {}).err().unwrap();
-    assert!(error.is_shortage(), "{error}");
+    assert!(error.is_worth_repeating(), "{error}");
     assert!(error.to_string().contains("`ulimit -u`"), "{error}");
 
     refuse(libc::SYS_io_uring_setup, vec![], libc::ENOMEM);
     (config.backend, config.durability) = (BackendChoice::Uring, Durability::None);
     let error = open(config, &mut |_| {}).err().unwrap();
-    assert!(error.is_shortage(), "{error}");
+    assert!(error.is_worth_repeating(), "{error}");
 }
 
 /// A replay reads a megabyte at a time, and groups lie across the ends of these reads.

@@ -148,12 +148,12 @@ fn refused(error: &OpenError, flag: &str) -> anyhow::Error {
     unusable(error, &remedy(error, flag))
 }
 
-/// A disk that fails has its own exit code, at a start as at any other time. Only after a shortage may a service manager try again.
+/// A disk that fails has its own exit code, at a start as at any other time. A service manager may only try again after what passes by itself.
 pub fn unusable(error: &OpenError, remedy: &str) -> anyhow::Error {
     let text = format!("{error}{remedy}");
     if error.is_disk_failure() {
         DiskFailed(text).into()
-    } else if error.is_shortage() {
+    } else if error.is_worth_repeating() {
         anyhow::Error::msg(text)
     } else {
         usage(text)
@@ -186,6 +186,7 @@ fn remedy(error: &OpenError, flag: &str) -> String {
         OpenError::Io { .. }
         | OpenError::Thread { .. }
         | OpenError::Locked { .. }
+        | OpenError::BeingRead { .. }
         | OpenError::Version { .. }
         | OpenError::WrongCluster { .. }
         | OpenError::WrongReplica { .. }
