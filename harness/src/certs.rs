@@ -6,8 +6,9 @@ use anyhow::Context;
 use synod_engine::ids::{ClusterId, ReplicaId};
 use synod_node::certificates::{draw_cluster, left, list, parse_cluster};
 use synod_process::failure::usage;
+use synod_process::folder_lock::FolderLock;
 use synod_process::log::note;
-use synod_process::output::say;
+use synod_process::output::{make_folder, say};
 use synod_process::table::Table;
 use synod_process::utc::{readable, unix_seconds_now};
 use synod_transport::{AuthorityKey, Certificate, CertificateSet, ClientIdentity, Holder};
@@ -24,9 +25,15 @@ pub fn run(arguments: &CertsArguments) -> anyhow::Result<()> {
     };
     let given = arguments.cluster.as_deref().map(parse_cluster).transpose();
     let given = given.map_err(|error| usage(format!("--cluster: {error}")))?;
+    let is_whole_set = !arguments.renew && arguments.add.is_empty();
+    if is_whole_set {
+        make_folder(directory)?;
+    }
+    // Two commands would take each other's temporary files, and pair a certificate with the wrong key.
+    let _lock = FolderLock::take(directory, "`synod certs`")?;
     if arguments.renew {
         renew(directory, given, arguments)
-    } else if arguments.add.is_empty() {
+    } else if is_whole_set {
         make(directory, given, arguments)
     } else {
         let set = open(directory, given)?;

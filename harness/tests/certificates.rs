@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use synod_node::metrics;
+use synod_process::folder_lock::FolderLock;
 
 use crate::common::{Files, Replica, run, wait_until};
 use rustix::process::{Signal, kill_process};
@@ -109,6 +110,20 @@ fn a_set_is_made_completed_added_to_renewed_and_listed() {
     let replaced = certs(&set, &["--renew", "--only", "client", "--new-keys"]);
     assert!(replaced.stderr.contains(&key), "{}", replaced.stderr);
     assert_ne!(fingerprint(&set, "client.pem", "key_fingerprint"), key);
+}
+
+#[test]
+fn one_command_at_a_time_writes_to_a_set() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let _other = FolderLock::take(directory.path(), "test");
+    for words in [
+        &["--replicas", "2"][..],
+        &["--add", "replica:3"],
+        &["--renew"],
+    ] {
+        let refused = certs(directory.path(), words);
+        assert!(refused.complaint().contains("at work"), "{words:?}");
+    }
 }
 
 #[test]

@@ -211,8 +211,7 @@ fn authority_files(directory: &Path) -> (PathBuf, PathBuf) {
     (directory.join("ca.pem"), directory.join("ca.key"))
 }
 
-/// The file appears under its name only when it is complete. Creating a link makes this safe if another process writes
-/// the same file.
+/// The file appears under its name only when it is complete. It is linked there, since a rename would replace an existing one.
 fn write_new(path: &Path, content: &str, mode: u32) -> Result<(), IdentityError> {
     let temporary = temporary(path);
     let written =
