@@ -1,7 +1,9 @@
 //! `synod cluster add`, `remove` and `replace`. The machines of the inventory are this one, so that no privilege is needed.
 
 use std::path::Path;
+use std::process::{Child, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use synod_process::folder_lock::FolderLock;
 use synod_process::ports;
 
@@ -17,13 +19,30 @@ struct Lab {
 impl Lab {
     /// Starts a cluster on hosts of these names.
     fn up(hosts: &[&str]) -> Lab {
+        let lab = Lab::new(hosts);
+        lab.done(&["up"]);
+        lab
+    }
+
+    fn new(hosts: &[&str]) -> Lab {
         let lab = Lab {
             directory: directory(),
             first: ports::claim(1).expect("a free port").remove(0),
         };
         lab.write(hosts);
-        lab.done(&["up"]);
         lab
+    }
+
+    /// Begins a command, and stops it as soon as this file is there.
+    fn stopped_at(&self, arguments: &[&str], file: &str) -> Child {
+        let inventory = self.directory.path().join("lab.toml");
+        let mut command = synod();
+        command.args(["cluster", "--inventory", text(&inventory)]);
+        command.args(arguments).stdout(Stdio::null());
+        let child = command.stderr(Stdio::null()).spawn().expect("started");
+        wait_until(file, || self.directory.path().join(file).exists());
+        kill_process(Pid::from_child(&child), Signal::STOP).expect("our child");
+        child
     }
 
     /// With hosts of these names, in this order.
@@ -277,6 +296,16 @@ fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
     let added = [(); 2].map(|()| lab.done(&["add", "b", "--json"]).json()["replica"].take());
     assert_eq!(added, [2, 3]);
     lab.done(&["down"]);
+}
+
+#[test]
+fn a_cluster_is_not_taken_down_while_it_comes_up() {
+    let lab = Lab::new(&["a"]);
+    let mut up = lab.stopped_at(&["up"], "lab.state/owner");
+    let refused = lab.cluster(&["down"]);
+    kill_process(Pid::from_child(&up), Signal::CONT).expect("our child");
+    assert!(up.wait().expect("our child").success());
+    assert!(refused.complaint().contains("at work"));
 }
 
 /// Host `b` has room for two replicas. The one that is to replace that of host `a` has its vote.

@@ -38,7 +38,6 @@ mod up;
 
 use anyhow::Context;
 use synod_process::failure::{describe, usage};
-use synod_process::folder_lock::FolderLock;
 use synod_process::interrupt::{self, unless_interrupted};
 
 use arguments::{ClusterArguments, ClusterCommand};
@@ -63,8 +62,7 @@ pub fn run(arguments: &ClusterArguments) -> anyhow::Result<()> {
             | ClusterCommand::Replace { .. }
             | ClusterCommand::Down { .. }
     );
-    let lock = || FolderLock::take(state.folder(), "`synod cluster`");
-    let _lock = changes_state.then(lock).transpose()?;
+    let _lock = changes_state.then(|| state.lock()).transpose()?;
     state.expect_of(&inventory)?;
     // A cluster is taken down whatever became of its inventory.
     if !matches!(arguments.command, ClusterCommand::Down { .. })

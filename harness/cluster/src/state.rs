@@ -13,6 +13,7 @@ use synod_engine::ids::{ClusterId, REPLICAS_MAX, ReplicaId};
 use synod_node::certificates::Certificates;
 use synod_node::client_file::ClientFile;
 use synod_process::failure::usage;
+use synod_process::folder_lock::FolderLock;
 use synod_process::log::note;
 use synod_process::output::{is_partial, write_whole};
 use synod_process::toml_file;
@@ -169,21 +170,32 @@ impl State {
         }
     }
 
-    /// Makes the folder with the certificates and the configuration of a client.
+    /// Keeps out other commands that would write the state, or remove it.
+    pub fn lock(&self) -> anyhow::Result<FolderLock> {
+        FolderLock::take(&self.folder, "`synod cluster`")
+    }
+
+    /// Makes the folder, and locks it.
+    pub fn begin(&self) -> anyhow::Result<FolderLock> {
+        std::fs::create_dir(&self.folder).map_err(|error| {
+            let folder = self.folder.display();
+            let remedy = "`synod cluster down` removes what is left of an earlier cluster, or choose another --state";
+            usage(format!("{folder}: cannot be made: {error}; {remedy}"))
+        })?;
+        let lock = self.lock()?;
+        let owner = self.folder.join(OWNER);
+        std::fs::write(&owner, format!("{}\n", self.who))
+            .with_context(|| format!("{}: cannot be written", owner.display()))?;
+        Ok(lock)
+    }
+
+    /// Makes the certificates of a new cluster, after [`State::begin`].
     pub fn make(
         &self,
         inventory: &Inventory,
         cluster: ClusterId,
         options: &UpArguments,
     ) -> anyhow::Result<Started> {
-        std::fs::create_dir(&self.folder).map_err(|error| {
-            let folder = self.folder.display();
-            let remedy = "`synod cluster down` removes what is left of an earlier cluster, or choose another --state";
-            usage(format!("{folder}: cannot be made: {error}; {remedy}"))
-        })?;
-        let owner = self.folder.join(OWNER);
-        std::fs::write(&owner, format!("{}\n", self.who))
-            .with_context(|| format!("{}: cannot be written", owner.display()))?;
         // For replicas that are added later as well: the authority's key may be gone by then.
         let ids: Vec<_> = (1..=REPLICAS_MAX).map(ReplicaId).collect();
         let key = match options.keep_ca_key {

@@ -33,10 +33,11 @@ pub async fn up(
             inventory.name
         )));
     }
-    let mut made = false;
+    // It is held during the clean-up too, which would otherwise remove what a later `up` has made.
+    let mut lock = None;
     let leader = with(inventory, &replica_hosts(inventory), async |fleet| {
+        lock = Some(state.begin()?);
         let started = state.make(inventory, draw_cluster()?, arguments)?;
-        made = true;
         let leader = bring_up(fleet, inventory, state, &started).await?;
         state.write(&started)?;
         fleet.keep();
@@ -46,7 +47,7 @@ pub async fn up(
     let leader = match leader {
         Ok(leader) => leader,
         Err(error) => {
-            if made {
+            if lock.is_some() {
                 state.remove()?;
             }
             return Err(error);
