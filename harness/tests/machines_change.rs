@@ -244,6 +244,7 @@ fn a_running_cluster_passes_its_check_and_files_that_were_cut_short_are_in_nobod
     lab.done(&["restart", "a"]);
     empty("lab.state/state.json");
     empty("lab.state/.synod-half");
+    empty("lab.state/certificates/.client.key.new");
     assert!(lab.cluster(&["down"]).complaint().contains("down --force"));
     lab.done(&["down", "--force"]);
     assert!(!lab.has_files("a") && !lab.has_files("b"));

@@ -273,11 +273,11 @@ impl State {
         if certificates.is_dir() {
             for entry in std::fs::read_dir(&certificates)? {
                 let path = entry?.path();
-                let ours = path
-                    .extension()
-                    .is_some_and(|end| end == "pem" || end == "key");
-                if ours {
-                    gone(std::fs::remove_file(path))?;
+                // A command that was killed may have left one under its temporary name.
+                let name = path.to_string_lossy();
+                let name = name.strip_suffix(".new").unwrap_or(&name);
+                if name.ends_with(".pem") || name.ends_with(".key") {
+                    gone(std::fs::remove_file(&path))?;
                 }
             }
             gone(std::fs::remove_dir(&certificates))?;
