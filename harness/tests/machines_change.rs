@@ -309,6 +309,17 @@ fn a_cluster_is_not_taken_down_while_it_comes_up() {
     assert!(refused.complaint().contains("at work"));
 }
 
+#[test]
+fn restarts_at_the_same_time_leave_a_replica_that_can_be_ended() {
+    let lab = Lab::up(&["a"]);
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| lab.cluster(&["restart", "a"]));
+        }
+    });
+    lab.done(&["restart", "a"]);
+}
+
 /// Host `b` has room for two replicas. The one that is to replace that of host `a` has its vote.
 fn replaced_halfway() -> Lab {
     let lab = Lab::up(&["a"]);

@@ -20,6 +20,11 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// Prints the ready line.
 pub fn run(arguments: &StartArguments) -> anyhow::Result<()> {
+    // Of two starts at once, the loser could leave its process id in the file. The program gets another handle, which has no lock.
+    let turn = open_log(arguments)?;
+    if let Err(error) = turn.lock() {
+        tracing::debug!("{}: not locked: {error}", arguments.log.display());
+    }
     if let Some(before) = PidFile::read(&arguments.pid_file)? {
         anyhow::ensure!(
             !before.is_running()?,
@@ -31,16 +36,19 @@ pub fn run(arguments: &StartArguments) -> anyhow::Result<()> {
     // A ready line of an earlier life must not be taken for one of this life.
     let out = File::create(&arguments.out)
         .with_context(|| format!("{}: cannot be written", arguments.out.display()))?;
+    match Systemd::find() {
+        Some(systemd) => systemd.start(arguments)?,
+        None => spawn(arguments, out, open_log(arguments)?)?,
+    }
+    say!("{}", wait_ready(arguments)?)
+}
+
+fn open_log(arguments: &StartArguments) -> anyhow::Result<File> {
     let log = File::options()
         .create(true)
         .append(true)
-        .open(&arguments.log)
-        .with_context(|| format!("{}: cannot be opened", arguments.log.display()))?;
-    match Systemd::find() {
-        Some(systemd) => systemd.start(arguments)?,
-        None => spawn(arguments, out, log)?,
-    }
-    say!("{}", wait_ready(arguments)?)
+        .open(&arguments.log);
+    log.with_context(|| format!("{}: cannot be opened", arguments.log.display()))
 }
 
 fn exec_words(arguments: &StartArguments, extra: &[&str]) -> anyhow::Result<Vec<String>> {
