@@ -258,8 +258,8 @@ fn make_data(place: &Place<'_>, results: &Path) -> anyhow::Result<OwnFolder> {
     OwnFolder::make(&path, &owner(results)).map_err(|error| {
         let remedy = match error.kind() {
             std::io::ErrorKind::AlreadyExists => {
-                "; a run removes its data at its end and touches none that it did not make: choose another --name or \
-                 --data, or remove it yourself if a killed run left it"
+                "; a run removes its data at its end and touches none that it did not make: choose another --name \
+                 (for a single run) or --data, or remove it yourself if a killed run left it"
             }
             _ => "",
         };
