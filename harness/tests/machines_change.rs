@@ -1,5 +1,6 @@
 //! `synod cluster add`, `remove` and `replace`. The machines of the inventory are this one, so that no privilege is needed.
 
+use std::net::UdpSocket;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
@@ -318,6 +319,29 @@ fn restarts_at_the_same_time_leave_a_replica_that_can_be_ended() {
         }
     });
     lab.done(&["restart", "a"]);
+}
+
+#[test]
+fn an_addition_goes_on_after_a_failed_start_and_after_a_kill() {
+    let lab = Lab::up(&["a"]);
+    lab.write(&["a", "b"]);
+    let taken = UdpSocket::bind(("127.0.0.3", lab.first.port)).expect("claimed");
+    let refused = lab.cluster(&["add", "b"]);
+    assert!(refused.complaint().contains("did not start"));
+    assert!(!lab.has_files("b") && lab.replicas().len() == 1);
+    drop(taken);
+    // Without a quorum, the command can't end before it is killed.
+    lab.done(&["kill", "a"]);
+    let mut add = lab.stopped_at(&["add", "b"], "b/synod-lab/replica-2.pid");
+    let out = lab.directory.path().join("b/synod-lab/replica-2.out");
+    let is_ready = || std::fs::read_to_string(&out).is_ok_and(|said| said.contains("ready"));
+    wait_until("the replica does not start", is_ready);
+    add.kill().expect("our child");
+    add.wait().expect("our child");
+    lab.done(&["kill", "b"]);
+    lab.done(&["restart", "a"]);
+    assert_eq!(lab.done(&["add", "b", "--json"]).json()["replica"], 2);
+    assert_eq!(lab.replicas().len(), 2);
 }
 
 /// Host `b` has room for two replicas. The one that is to replace that of host `a` has its vote.

@@ -7,6 +7,7 @@ use serde_json::json;
 use synod_process::failure::{describe, usage};
 use synod_process::log::note;
 use synod_process::output::say;
+use synod_storage::format::IDENTITY_FILE;
 use tokio::time::Instant;
 
 use crate::arguments::ChangeArguments;
@@ -67,12 +68,7 @@ impl Change<'_> {
         // One of the others may be dead, and about to be replaced.
         with_reached(&inventory, &known, async |fleet, mut errors| {
             let replicas = placed(fleet, &inventory, &folder_name(&inventory))?;
-            // A host that has no replica yet has no folder.
-            let has_folder = |it: &Placed| {
-                self.inventory
-                    .hosts_with_replicas()
-                    .contains(&it.host_index)
-            };
+            let has_folder = |it: &Placed| self.has_folder(it);
             let (old, new): (Vec<_>, Vec<_>) = replicas.into_iter().partition(has_folder);
             let replicas = [only_ours(old, &started.cluster, &mut errors).await, new].concat();
             let Some(replica) = replicas.iter().find(|replica| replica.id.0 == id) else {
@@ -83,13 +79,18 @@ impl Change<'_> {
             }
             let executable = Arc::new(Executable::own()?);
             if is_new {
-                self.start(fleet, replica, &started, &executable).await?;
+                self.install(fleet, replica, &started, &executable).await?;
                 started.joining.insert(id);
-                self.state.write(&started)?;
-                fleet.keep();
+                self.start_new(fleet, replica, &started, &executable)
+                    .await?;
             }
             tell_hosts(&replicas, &started).await;
             prepare_to_ask(replica, &started, &executable).await?;
+            let path = executable.path_in(&replica.folder);
+            if !is_new && started.joining.contains(&id) && replica.state(&path).await?.pid.is_none()
+            {
+                self.start(replica, &path).await?;
+            }
             self.ask(replica, &executable, "add", id).await
         })
         .await?;
@@ -142,7 +143,7 @@ impl Change<'_> {
         }
     }
 
-    async fn start(
+    async fn install(
         &self,
         fleet: &Fleet,
         replica: &Placed,
@@ -150,39 +151,66 @@ impl Change<'_> {
         executable: &Arc<Executable>,
     ) -> anyhow::Result<()> {
         let folder = replica.folder.clone();
-        let has_others = self
-            .inventory
-            .hosts_with_replicas()
-            .contains(&replica.host_index);
         let here = vec![replica.clone()];
         let installation = Installation::new(folder.clone(), here, self.state, started, executable);
-        if has_others {
-            installation.add().await?;
-        } else {
-            // The usual remedy for a folder that is in the way would end the whole cluster.
-            if let Some(found) = folder.find().await? {
-                let remedy = match found.is_ours(&folder.host.who, Some(&started.cluster)) {
-                    true => {
-                        "if that is left from a replica that was removed, delete it and try again"
-                    }
-                    false => "choose another `data` for this host",
-                };
-                let (host, found) = (folder.host.name(), found.describe());
-                return Err(usage(format!("host {host}: {found}; {remedy}")));
-            }
-            fleet.begin(&folder);
-            installation.make().await?;
+        if self.has_folder(replica) {
+            return installation.add().await;
         }
-        let path = executable.path_in(&folder);
+        // The usual remedy for a folder that is in the way would end the whole cluster.
+        if let Some(found) = folder.find().await? {
+            let remedy = match found.is_ours(&folder.host.who, Some(&started.cluster)) {
+                true => "if that is left from a replica that was removed, delete it and try again",
+                false => "choose another `data` for this host",
+            };
+            let (host, found) = (folder.host.name(), found.describe());
+            return Err(usage(format!("host {host}: {found}; {remedy}")));
+        }
+        fleet.begin(&folder);
+        installation.make().await
+    }
+
+    /// Whether its host had a replica before this command, and so a folder.
+    fn has_folder(&self, replica: &Placed) -> bool {
+        let hosts = self.inventory.hosts_with_replicas();
+        hosts.contains(&replica.host_index)
+    }
+
+    /// A replica is recorded before it is started, so that no interruption leaves a process of which no command knows.
+    async fn start_new(
+        &self,
+        fleet: &Fleet,
+        replica: &Placed,
+        started: &Started,
+        executable: &Executable,
+    ) -> anyhow::Result<()> {
+        let before = self.started()?;
+        self.state.write(started)?;
+        fleet.keep();
+        let path = executable.path_in(&replica.folder);
+        let outcome = self.start(replica, &path).await;
+        if outcome.is_err() && !self.has_folder(replica) {
+            self.state.write(&before)?;
+            fleet.begin(&replica.folder);
+        } else if outcome.is_err() && matches!(has_data(replica).await, Ok(false)) {
+            // The folder stays for the other replicas of the host, and this one has left nothing that would be in the way.
+            self.state.write(&before)?;
+        }
+        outcome
+    }
+
+    /// Starts a replica that has no vote yet. An earlier command may have done so before.
+    async fn start(&self, replica: &Placed, executable: &str) -> anyhow::Result<()> {
         note!(
             "replica {} starts on host {}, and fetches what the others have",
             replica.id.0,
             replica.host().name()
         );
         // Its id may be that of a founder, for which --init would mean a new cluster.
-        replica
-            .start(&path, &self.inventory.name, &["--readmit"])
-            .await
+        let flags: &[&str] = match has_data(replica).await? {
+            true => &[],
+            false => &["--readmit"],
+        };
+        replica.start(executable, &self.inventory.name, flags).await
     }
 
     pub async fn remove(&self, host: &str) -> anyhow::Result<()> {
@@ -341,6 +369,15 @@ impl Change<'_> {
         }
         say!("host {host} {what}")
     }
+}
+
+/// Whether a start has made its data directory.
+async fn has_data(replica: &Placed) -> anyhow::Result<bool> {
+    let identity = replica
+        .folder
+        .file(&format!("{}/{IDENTITY_FILE}", replica.name()));
+    let script = "if [ -e \"$0\" ]; then echo yes; fi";
+    Ok(replica.host().script(script, &[&identity]).await?.trim() == "yes")
 }
 
 /// The first replica whose host can run `synod admin`. `errors` says why further hosts are not among `replicas`.

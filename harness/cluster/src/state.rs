@@ -51,7 +51,7 @@ pub struct Started {
     /// The `data` directory that each replica was started in. Earlier builds did not write it.
     #[serde(default)]
     pub data: BTreeMap<String, PathBuf>,
-    /// The replicas that `add` or `replace` has started, until they have a vote.
+    /// The replicas that `add` or `replace` has installed, until they have a vote.
     #[serde(default)]
     pub joining: BTreeSet<u8>,
     /// The hosts that `replace` has yet to remove, each with the replica that has taken its place.
