@@ -205,18 +205,22 @@ pub fn seed(file: &LoadFile, index: u32) -> u64 {
 
 /// The commands that a client may have in flight.
 pub fn outstanding_max(file: &LoadFile) -> u32 {
-    match file.load {
-        Load::Closed {
-            outstanding,
-            clients,
-            greedy,
-            ..
-        } if !file.replicated => outstanding.div_ceil(clients).max(greedy.unwrap_or(0)),
+    let command_bytes = file.payload_bytes as usize + LENGTH_BYTES;
+    let own_bytes = OPEN_BYTES_MAX / file.clients as usize;
+    let of_open_loop = OPEN_OUTSTANDING_MAX.min((own_bytes / command_bytes).max(1) as u32);
+    let Load::Closed {
+        outstanding,
+        clients,
+        greedy,
+        ..
+    } = file.load
+    else {
+        return of_open_loop;
+    };
+    let share = outstanding.div_ceil(clients).max(greedy.unwrap_or(0));
+    match file.replicated {
         // Of commands that are acknowledged early, many more have no reply yet.
-        Load::Open { .. } | Load::Closed { .. } => {
-            let command_bytes = file.payload_bytes as usize + LENGTH_BYTES;
-            let own_bytes = OPEN_BYTES_MAX / file.clients as usize;
-            OPEN_OUTSTANDING_MAX.min((own_bytes / command_bytes).max(1) as u32)
-        }
+        true => share.max(of_open_loop),
+        false => share,
     }
 }

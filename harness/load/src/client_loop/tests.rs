@@ -157,6 +157,23 @@ async fn answer_in_bursts(
     }
 }
 
+#[test]
+fn a_closed_loop_has_room_for_its_share_if_it_is_acknowledged_early() {
+    let target = RedisTarget {
+        address: std::net::SocketAddr::from(([127, 0, 0, 1], 1)).into(),
+        user: None,
+        password_file: None,
+    };
+    let file = LoadFile {
+        replicated: true,
+        clients: 4,
+        payload_bytes: 65_536,
+        load: Load::closed(1_024, 4),
+        ..load_file(target)
+    };
+    assert_eq!(outstanding_max(&file), 256);
+}
+
 /// Commands are due in every turn of the loop. Nobody looks at the target.
 fn load_file(target: RedisTarget) -> LoadFile {
     LoadFile {
