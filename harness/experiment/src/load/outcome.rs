@@ -15,7 +15,7 @@ use synod_records::word::Word;
 
 use super::found::Found;
 use super::plan::Plan;
-use crate::run::outcome::rate_not_held;
+use crate::run::outcome::{rate_not_held, unanswered};
 use crate::run::punctuality;
 use crate::run::table::{acknowledged_row, speed_rows};
 
@@ -60,9 +60,7 @@ fn problems(plan: &Plan, load: &LoadResult) -> Vec<String> {
     if let Some(reason) = &load.incomplete {
         problems.push(format!("incomplete: {reason}"));
     }
-    if load.acknowledged_total == 0 {
-        problems.push("nothing was acknowledged".into());
-    }
+    problems.extend(unanswered(load, plan.load, false));
     if load.failed > 0 {
         let failed = counted(load.failed, "command");
         problems.push(format!("{failed} got no reply"));

@@ -177,9 +177,7 @@ fn problems(plan: &Plan, measured: &Measured) -> Vec<String> {
         // The rest follows from that.
         return problems;
     }
-    if load.acknowledged_total == 0 {
-        problems.push("nothing was acknowledged".into());
-    }
+    problems.extend(unanswered(load, plan.load, !plan.faults.is_empty()));
     if plan.faults.is_empty() && load.failed > 0 {
         problems.push(format!(
             "{} failed although there was no fault",
@@ -211,6 +209,16 @@ fn problems(plan: &Plan, measured: &Measured) -> Vec<String> {
     problems
 }
 
+/// Why there is nothing to report. An open loop is judged by its rate, and a fault may cover the whole window.
+pub fn unanswered(load: &LoadResult, offered: Load, has_faults: bool) -> Option<String> {
+    if load.acknowledged_total == 0 {
+        return Some("nothing was acknowledged".into());
+    }
+    let is_closed = matches!(offered, Load::Closed { .. });
+    (load.acknowledged == 0 && is_closed && !has_faults && load.incomplete.is_none())
+        .then(|| "nothing was acknowledged in the measured window".into())
+}
+
 /// Why an open loop did not get what it offered.
 pub fn rate_not_held(load: &LoadResult, offered: Load, seconds: u32) -> Option<String> {
     let (Load::Open { rate, .. }, None) = (offered, &load.incomplete) else {
@@ -229,4 +237,25 @@ pub fn rate_not_held(load: &LoadResult, offered: Load, seconds: u32) -> Option<S
         why.push(format!("{waited} or more waited for room at the same time"));
     }
     (!why.is_empty()).then(|| format!("{RATE_PROBLEM}: {}", why.join(", and ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_load::publish;
+    use synod_load::recorder::Recorder;
+
+    use super::*;
+
+    #[test]
+    fn a_closed_loop_that_was_answered_only_outside_its_window_fails() {
+        let recorder = Recorder::new(0, 1_000_000_000).unwrap();
+        let mut load = publish::result(&recorder, 0, Vec::new());
+        let closed = Load::closed(8, 1);
+        assert!(unanswered(&load, closed, true).is_some());
+        load.acknowledged_total = 100;
+        assert!(unanswered(&load, closed, false).is_some());
+        assert_eq!(unanswered(&load, closed, true), None);
+        load.acknowledged = 1;
+        assert_eq!(unanswered(&load, closed, false), None);
+    }
 }
