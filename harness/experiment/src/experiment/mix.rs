@@ -1,8 +1,11 @@
 //! The flags that say what the operations of a load are, and what such a load needs.
 
 use clap::Args;
+use synod_load::keys::KEYS_MAX;
 use synod_node::choices::{Consistency, MachineChoice};
 use synod_process::failure::usage;
+use synod_process::memory_limit::MemoryLimit;
+use synod_process::progress::{counted, thousands};
 use synod_records::mix::{Keys, Mix};
 
 use super::Experiment;
@@ -81,5 +84,50 @@ impl Experiment {
             )));
         }
         Ok(())
+    }
+
+    /// Every key gets a value before the load. If those can't fit, the kernel would kill something, and perhaps nothing of ours.
+    pub(super) fn check_store(&self, memory: Option<MemoryLimit>) -> anyhow::Result<()> {
+        let is_here = self.inventory.is_none() && !self.system.is_external();
+        let Some(memory) = memory.filter(|_| is_here && self.mix.is_some()) else {
+            return Ok(());
+        };
+        let replicas = u64::from(self.replicas);
+        let bytes = KEYS_MAX * u64::from(self.payload_bytes) * replicas;
+        if bytes <= memory.bytes {
+            return Ok(());
+        }
+        Err(usage(format!(
+            "{} {}: the values of {} keys take {:.1} GB on {}, and this run has only {:.1} GB of memory; lower it",
+            self.written_in.name("--payload", "payload_bytes ="),
+            self.payload_bytes,
+            thousands(KEYS_MAX),
+            bytes as f64 / 1e9,
+            counted(replicas, "replica"),
+            memory.bytes as f64 / 1e9
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_is_not_filled_beyond_the_memory_of_the_machine() {
+        let experiment = Experiment {
+            mix: Mix::asked_for(Some(0.5), None, None),
+            payload_bytes: 10_000,
+            replicas: 3,
+            ..Experiment::default()
+        };
+        let of = || "this machine".to_owned();
+        let check = |bytes| experiment.check_store(Some(MemoryLimit { bytes, of: of() }));
+        check(3_000_000_000).unwrap();
+        let error = check(2_000_000_000).unwrap_err();
+        assert!(
+            error.to_string().contains("3.0 GB on 3 replicas"),
+            "{error}"
+        );
     }
 }

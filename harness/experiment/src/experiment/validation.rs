@@ -11,6 +11,7 @@ use synod_load::workload::payload_bytes_min;
 use synod_network::privileges;
 use synod_node::choices::{Acknowledgement, MachineChoice};
 use synod_process::failure::usage;
+use synod_process::memory_limit;
 use synod_process::progress::{counted, thousands};
 use synod_records::load_file::Load;
 use synod_records::system::{Family, Transport};
@@ -28,6 +29,12 @@ const FILTERED_LOSS_PERCENT: u8 = 10;
 
 impl Experiment {
     pub fn check(&self) -> anyhow::Result<()> {
+        self.check_settings()?;
+        self.check_store(memory_limit::find())
+    }
+
+    /// What holds on any machine, and so for a system that runs elsewhere too.
+    pub fn check_settings(&self) -> anyhow::Result<()> {
         self.system.check(self.transport())?;
         self.check_payload()?;
         self.check_outstanding()?;

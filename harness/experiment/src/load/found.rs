@@ -230,7 +230,7 @@ impl Found {
             check_history: plan.check_history,
             ..Experiment::default()
         };
-        experiment.check()
+        experiment.check_settings()
     }
 }
 
