@@ -109,6 +109,7 @@ impl ReplicaConfig {
         problems.value_or(engine.check().map_err(of_file), ());
         problems.value_or(check_snapshots(&engine.limits), ());
         problems.value_or(check_version(&file), ());
+        problems.value_or(check_clients(&file), ());
         let mut storage = storage::Config::new(file.data.clone(), cluster, own, file.seed);
         storage.machine = machine;
         storage.founders = founders;
@@ -127,6 +128,9 @@ impl ReplicaConfig {
         })
     }
 }
+
+/// Far more connections than a replica can serve, and few enough that no sum of their buffers overflows.
+const CLIENTS_LIMIT: usize = 1_000_000;
 
 /// What is wrong so far.
 #[derive(Default)]
@@ -287,6 +291,16 @@ fn check_version(file: &ReplicaFile) -> Result<(), String> {
             "protocol_max = {version}: this release speaks {} to {}",
             spoken.start(),
             spoken.end()
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Elsewhere 0 means that there is no limit. Here it would refuse every client, `synod admin` too.
+fn check_clients(file: &ReplicaFile) -> Result<(), String> {
+    match file.limits.clients_max {
+        Some(clients) if !(1..=CLIENTS_LIMIT).contains(&clients) => Err(format!(
+            "clients_max = {clients}: must be 1 to {CLIENTS_LIMIT}"
         )),
         Some(_) | None => Ok(()),
     }

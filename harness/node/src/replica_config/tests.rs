@@ -85,6 +85,7 @@ fn the_program_names_its_state_machine_and_the_file_may_confirm_it() {
 #[test]
 fn each_mistake_is_named_with_its_place() {
     let cases = [
+        (format!("{GOOD}[limits]\nclients_max = 0\n"), "must be 1 to"),
         (
             GOOD.replace("listen", "lissen"),
             "replica.toml:4: unknown field `lissen`",
