@@ -385,6 +385,8 @@ mod tests {
         assert!(broken(|c| c.limits.batch_bytes_max = 2 << 20).contains("batch_bytes_max"));
         assert!(broken(|c| c.preferred_leader = Some(ReplicaId(16))).contains("preferred_leader"));
         assert!(broken(|c| c.timers.linger_ns = 31_000_000).contains("linger_ns"));
+        assert!(broken(|c| c.timers.retransmit_ns = u64::MAX).contains("a day"));
+        assert!(broken(|c| c.timers.heartbeat_ns = u64::MAX).contains("three heartbeats"));
         assert!(broken(|c| c.limits.throttle_percent = 91).contains("throttle_percent"));
         assert!(broken(|c| c.block_bytes = 0).contains("block_bytes"));
         assert!(broken(|c| c.limits.state_hash_slots = 0).contains("state_hash_slots"));

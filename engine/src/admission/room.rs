@@ -114,6 +114,9 @@ impl Room {
 
 /// Whether one owner can have so much on its way that it reaches its limit. By default, it cannot.
 fn is_limited(limits: &Limits) -> bool {
-    let all = limits.intake_bytes_max + limits.batch_bytes_max + limits.window_bytes_max;
+    let proposed = limits
+        .window_bytes_max
+        .saturating_add(limits.batch_bytes_max);
+    let all = limits.intake_bytes_max.saturating_add(proposed);
     limits.identity_bytes_max < all
 }

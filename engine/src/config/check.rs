@@ -9,6 +9,8 @@ use crate::message::SNAPSHOT_PART_BYTES_MAX;
 
 /// An answer may be longer by one value, and has to fit into a frame of 16 MiB.
 const FETCH_BYTES_CEILING: usize = 8 << 20;
+/// Timeouts are multiplied, which must not overflow.
+const TIMEOUT_NS_MAX: u64 = 86_400_000_000_000;
 
 impl Config {
     /// Checks that the values are valid and consistent.
@@ -143,7 +145,7 @@ impl Config {
 
     fn check_timers(&self) -> Result<(), ConfigError> {
         let timers = &self.timers;
-        if timers.heartbeat_ns == 0 || timers.election_timeout_ns < 3 * timers.heartbeat_ns {
+        if timers.heartbeat_ns == 0 || timers.election_timeout_ns / 3 < timers.heartbeat_ns {
             return Err(ConfigError::Limit {
                 name: "election_timeout_ns",
                 value: timers.election_timeout_ns,
@@ -156,6 +158,13 @@ impl Config {
             timers.linger_ns as usize,
             "at most a heartbeat, or commands would seem to be lost",
         )?;
+        for (name, ns) in [
+            ("election_timeout_ns", timers.election_timeout_ns),
+            ("election_jitter_ns", timers.election_jitter_ns),
+            ("retransmit_ns", timers.retransmit_ns),
+        ] {
+            rule(ns <= TIMEOUT_NS_MAX, name, ns as usize, "at most a day")?;
+        }
         let lease = &timers.lease;
         for (name, ns) in [
             ("lease_ns", lease.interval_ns),

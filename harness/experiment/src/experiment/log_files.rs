@@ -48,13 +48,13 @@ impl Plan {
         let distance = self
             .snapshot_distance_bytes
             .unwrap_or(Limits::default().snapshot_distance_bytes);
+        let kept = distance.saturating_mul(3);
         let expected = self.log_bytes_per_s(speed) * seconds;
         let bytes = match self.subject.system {
             // Twice the distance of two snapshots is kept for replicas that were away.
-            System::Synod => expected.min(3 * distance),
+            System::Synod => expected.min(kept),
             // The logs of the libraries only grow, so one that is faster than expected would be slowed down for it.
-            _ => (expected * 5 / 4)
-                .min((GROWING_BYTES_MAX / self.logs_on_one_disk()).max(3 * distance)),
+            _ => (expected * 5 / 4).min((GROWING_BYTES_MAX / self.logs_on_one_disk()).max(kept)),
         };
         let segments = bytes.div_ceil(SEGMENT_BYTES_DEFAULT);
         // Two are always kept ready.
