@@ -12,6 +12,7 @@ pub fn explained(error: ClientError, words: &str) -> anyhow::Error {
         }
         ClientError::Transport(_)
         | ClientError::NoReplicas
+        | ClientError::NoOutstanding
         | ClientError::Refused { .. }
         | ClientError::UnknownReplica(_)
         | ClientError::WouldExceed { .. }

@@ -43,6 +43,9 @@ impl Connections {
         if config.replicas.is_empty() {
             return Err(ClientError::NoReplicas);
         }
+        if config.outstanding_max == 0 {
+            return Err(ClientError::NoOutstanding);
+        }
         let identity = &config.identity;
         identity
             .client(config.cluster)

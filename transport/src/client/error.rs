@@ -17,6 +17,9 @@ pub enum ClientError {
     /// The configuration contains no replica.
     #[error("no replica is configured: give the address of at least one")]
     NoReplicas,
+    /// The configuration leaves no room for a command.
+    #[error("`outstanding_max` is 0: it must be at least 1")]
+    NoOutstanding,
     /// No session could be opened within the deadline, or every replica is full.
     #[error("no session with the cluster: {detail}")]
     Connect {

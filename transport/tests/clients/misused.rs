@@ -22,6 +22,14 @@ async fn a_run_that_is_empty_or_malformed_is_refused_and_the_client_goes_on() {
 }
 
 #[tokio::test]
+async fn a_client_without_room_for_a_command_is_an_error_and_no_panic() {
+    let mut config = Cluster::new(1).client(1);
+    config.outstanding_max = 0;
+    let refused = Client::connect(config).await.err().expect("it is useless");
+    assert!(refused.to_string().contains("outstanding_max"), "{refused}");
+}
+
+#[tokio::test]
 async fn a_client_that_outlives_its_runtime_fails_instead_of_waiting_for_ever() {
     let cluster = Cluster::new(1);
     Echo::spawn(cluster.start(1), leader(1, 1));
