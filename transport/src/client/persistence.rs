@@ -125,4 +125,14 @@ mod tests {
             assert_eq!(replica.refuses(), gives_up);
         }
     }
+
+    #[test]
+    fn a_replica_that_was_full_before_the_last_connection_gets_a_second_look() {
+        let full = |wait| Refusal::Crowded { wait };
+        let mut replica = ReplicaState::default();
+        replica.disconnected("full".to_owned(), full(Duration::MAX));
+        replica.left();
+        replica.disconnected("full".to_owned(), full(Duration::ZERO));
+        assert!(!replica.refuses());
+    }
 }

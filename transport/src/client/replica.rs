@@ -141,6 +141,7 @@ impl ReplicaState {
         self.is_doubted = false;
         self.announced = None;
         self.was_up = false;
+        self.crowded = 0;
         self.status.clear();
         self.order = None;
     }
