@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use quinn::{Connecting, Connection, Endpoint, Incoming};
+use quinn::{Connecting, Connection, ConnectionError, Endpoint, Incoming, TransportErrorCode};
 use synod_engine::ids::ReplicaId;
 use synod_engine::metrics::Report;
 use tokio::task::JoinSet;
@@ -218,6 +218,12 @@ impl Mesh {
                 };
                 match accepted {
                     Ok(connecting) => return Some((connecting, address, permit)),
+                    // It can't be decrypted, as when it comes after its handshake has ended. That says nothing about the caller's certificate.
+                    Err(ConnectionError::TransportError(error))
+                        if error.code == TransportErrorCode::PROTOCOL_VIOLATION =>
+                    {
+                        self.counters.handshakes_ignored.add(1)
+                    }
                     Err(error) => self.failed(address, &error.into()),
                 }
             }

@@ -7,7 +7,7 @@ use synod_engine::ids::ReplicaId;
 use synod_engine::seams::{Arrival, Network};
 use synod_engine::wire::Lane;
 use synod_transport::metrics;
-use synod_transport::{Limits, PROTOCOL_VERSION_MIN, TransportError};
+use synod_transport::{FirstPackets, Limits, PROTOCOL_VERSION_MIN, TransportError};
 
 const ONE: ReplicaId = ReplicaId(1);
 const TWO: ReplicaId = ReplicaId(2);
@@ -274,6 +274,19 @@ async fn a_frame_over_the_limit_closes_the_connection_and_the_link_recovers() {
     .await;
     reach(&mut one, TWO, &mut inbox).await;
     assert_eq!(counter(&two, metrics::DATA_RECEIVED_FRAMES), 0);
+}
+
+#[tokio::test]
+async fn a_first_packet_of_a_peer_that_cannot_be_read_is_no_failed_handshake() {
+    let cluster = Cluster::new(2);
+    let (two, _inbox) = cluster.start(2);
+    let peer = std::net::UdpSocket::bind(cluster.address(1)).expect("the port of the peer");
+    let mut bytes = FirstPackets::new(1).write();
+    *bytes.last_mut().expect("it is a packet") ^= 1;
+    peer.send_to(&bytes, cluster.address(2)).expect("sent");
+    let ignored = || counter(&two, metrics::HANDSHAKES_IGNORED) == 1;
+    until("it is ignored", ignored).await;
+    assert_eq!(counter(&two, metrics::HANDSHAKE_FAILURES), 0);
 }
 
 #[tokio::test]
