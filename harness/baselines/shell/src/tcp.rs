@@ -105,7 +105,8 @@ impl TcpMesh {
                 let link = Arc::new(Link::default());
                 links[usize::from(peer.0)].push(Arc::clone(&link));
                 let (config, counters) = (config.clone(), Arc::clone(&counters));
-                let dialling = keep_dialling(link, (*peer, *address), config, counters);
+                let inbox = Arc::clone(inbox);
+                let dialling = keep_dialling(link, (*peer, *address), config, counters, inbox);
                 tasks.push(tokio::spawn(dialling).abort_handle());
             }
         }
@@ -184,6 +185,7 @@ async fn keep_dialling(
     (peer, address): (ReplicaId, SocketAddr),
     config: TcpConfig,
     counters: Arc<Counters>,
+    inbox: Arc<InboxShared>,
 ) {
     let dial = async || -> anyhow::Result<(Arc<Stream>, Frames)> {
         let socket = TcpStream::connect(address).await?;
@@ -197,6 +199,8 @@ async fn keep_dialling(
                 stream.push(hello(config.cluster, Some(config.replica)));
                 stream.flush();
                 *link.lock() = Some(Arc::clone(&stream));
+                // Frames were dropped until now. Synod's engine sends them again at this news, as it does over QUIC.
+                inbox.push_link_ready(peer);
                 // Peers never write on a connection that they accepted: whatever is read is its end.
                 let ended = tokio::select! {
                     error = stream.keep_writing(|| ()) => Err(error),
