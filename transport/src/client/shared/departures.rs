@@ -42,7 +42,7 @@ impl Core {
         }
     }
 
-    /// A leader to which the session was never attached refuses this. Nothing is lost by that, since such a leader may evict it.
+    /// A leader to which the session was never attached refuses this. The session then stays until a leader evicts it.
     pub(super) fn close(&mut self, leader: ReplicaId, session: SessionId) {
         let (head, body) = (ClientMessage::Close { session }.encode(), Bytes::new());
         self.push(leader, &Frame { head, body });
