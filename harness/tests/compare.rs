@@ -207,6 +207,23 @@ fn a_profile_guided_baseline_is_refused_by_an_ordinary_build() {
     refused(&run(&arguments), &["profile-guided", "pgo.py raft-rs"]);
 }
 
+#[test]
+fn a_comparison_stops_if_its_baseline_is_replaced() {
+    let scratch = directory();
+    // It is no replica, so its runs fail at once. Each start changes its file.
+    let description = r#"{"library": "raft 1", "settings": ""}"#;
+    let program = write(
+        &scratch.path().join("synod-baseline-raft-rs"),
+        &format!("#!/bin/sh\necho '{description}'\necho >> \"$0\"\n"),
+    );
+    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    let folder = text(scratch.path());
+    let flags = "compare --systems raft-rs --replicas 1 --outstanding 1 --seconds 1 --repeat 2";
+    let mut arguments: Vec<&str> = flags.split(' ').collect();
+    arguments.extend(["--programs", folder, "--out", folder]);
+    refused(&run(&arguments), &["a program was replaced"]);
+}
+
 /// The machine of the inventory is this one, so that no privilege is needed.
 #[test]
 fn a_sweep_runs_on_the_machines_of_an_inventory() {

@@ -1,12 +1,12 @@
 //! Runs of many systems under many conditions, interleaved: what `synod compare` and `synod sweep` have in common.
 
 pub mod arguments;
+mod hashes;
 mod network;
 mod point;
 mod runner;
 mod schedule;
 mod table;
-mod uncommitted;
 
 use std::path::Path;
 

@@ -14,7 +14,7 @@ use synod_process::interrupt;
 use synod_process::log::note;
 use synod_process::numbers::time;
 use synod_process::output::say;
-use synod_process::progress::{Progress, thousands};
+use synod_process::progress::{Progress, counted, thousands};
 use synod_records::calibration::{calibrated_machine, this_machine};
 use synod_records::comparison::{Comparison, Kind, Skipped, Unfinished};
 use synod_records::run_folder::RunFolder;
@@ -22,8 +22,8 @@ use synod_records::system::{System, Transport};
 use synod_records::word::Word;
 use synod_records::{file, names};
 
+use super::hashes::expect_same_programs;
 use super::schedule::{Turn, schedule};
-use super::uncommitted::expect_same_programs;
 use super::{Matrix, table};
 use crate::deployment::NotBegun;
 use crate::experiment::{Experiment, Plan, Subject};
@@ -129,6 +129,7 @@ impl MatrixRunner<'_> {
             }
             let head = format!("run {} of {}{}", index + 1, turns.len(), pace.left());
             let subject = &subjects[&(turn.point.system, turn.point.transport)];
+            self.expect_not_rebuilt(subject, runs.len())?;
             match self.run_once(turn, subject, &name, &head) {
                 Ok(outcome) => {
                     progress.step(&format!("{head}  {}", line(turn, &outcome)));
@@ -183,6 +184,17 @@ impl MatrixRunner<'_> {
         self.inventory.is_none().then_some(outlook)
     }
 
+    /// Another command may build a baseline again while this one measures it.
+    fn expect_not_rebuilt(&self, subject: &Subject, done: usize) -> anyhow::Result<()> {
+        let program = subject.program.as_deref().into_iter();
+        expect_same_programs(&self.directory, true, program).with_context(|| {
+            format!(
+                "a program was replaced after {}",
+                counted(done as u64, "run")
+            )
+        })
+    }
+
     /// Otherwise the figures of an earlier build, machine or disk would pass for those of this one.
     fn expect_same_conditions(&self, turns: &[Turn]) -> anyhow::Result<()> {
         let here = this_machine(self.data_directory());
@@ -211,8 +223,9 @@ impl MatrixRunner<'_> {
             .subjects
             .values()
             .filter_map(|subject| subject.program.as_deref());
-        let programs = std::iter::once(own.as_path()).chain(others);
-        expect_same_programs(&self.directory, &here.commit, has_runs, programs)
+        let is_committed = here.commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let own = (!is_committed).then_some(own.as_path());
+        expect_same_programs(&self.directory, has_runs, own.into_iter().chain(others))
     }
 
     /// The result and the problems of a run that an earlier command has done. One that failed is not repeated: to try until it passes
