@@ -23,7 +23,10 @@ fn main() {
         commit += "+pgo";
     }
     // No optional locks: a build must never touch the index of the person's repository.
-    let changes = output("git", &["--no-optional-locks", "status", "--porcelain"]);
+    let status = ["--no-optional-locks", "status", "--porcelain"];
+    // `synod publish measure` changes the published results, and has to go on as the same build after an interruption.
+    let paths = ["--", ":/", ":(exclude)../results/published"];
+    let changes = output("git", &[status, paths].concat());
     if changes.is_some_and(|changes| !changes.is_empty()) {
         commit += "+dirty";
     }

@@ -32,7 +32,7 @@ pub struct ChaosResult {
     pub name: String,
     /// When the run ended, in seconds since 1970.
     pub unix_time_s: u64,
-    /// The commit of this build. `+dirty` means that it had changes that were not committed.
+    /// The commit of this build. `+dirty` means that it had uncommitted changes outside `results/published`.
     pub commit: String,
     /// Whether the history is linearizable, nothing was lost, duplicated or diverged, every fault occurred, and the cluster
     /// served again at the end.

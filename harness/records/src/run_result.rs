@@ -70,7 +70,7 @@ pub struct RunResult {
     /// When the run ended, in seconds since 1970.
     #[serde(default)]
     pub unix_time_s: u64,
-    /// The commit of this build. `+dirty` means that it had changes that were not committed.
+    /// The commit of this build. `+dirty` means that it had uncommitted changes outside `results/published`.
     #[serde(default)]
     pub commit: String,
     /// Whether nothing was lost, duplicated or diverged, nothing failed, and the rate was held.
