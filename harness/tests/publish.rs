@@ -233,6 +233,9 @@ fn listed_commands_are_run_once_and_their_data_is_kept_without_paths() {
     let said = again.output().expect("it starts").stderr;
     let said = String::from_utf8_lossy(&said);
     assert!(said.contains("the contents have changed since"), "{said}");
+    let _other = synod_process::folder_lock::FolderLock::take(&folder, "test");
+    let said = again.output().expect("it starts").stderr;
+    assert!(String::from_utf8_lossy(&said).contains("at work"));
 }
 
 /// The runs of the published results that are not kept from an earlier edition.

@@ -5,6 +5,7 @@ use std::path::Path;
 use synod_process::child::{self, Stderr};
 use synod_process::environment::Build;
 use synod_process::failure::{EXIT_USAGE, usage};
+use synod_process::folder_lock::FolderLock;
 use synod_process::interrupt;
 use synod_process::progress::Progress;
 use synod_records::calibration::Calibration;
@@ -37,6 +38,8 @@ pub fn run(arguments: &MeasureArguments, can_run: CommandCheck) -> anyhow::Resul
             commands.push((&listed.name, words));
         }
     }
+    // A second command would take the result under way for an interrupted one, and advise removing it.
+    let _lock = FolderLock::take(&arguments.folder, "`synod publish measure`")?;
     interrupt::listen()?;
     let progress = Progress::new();
     for ((name, words), number) in commands.iter().zip(1..) {
