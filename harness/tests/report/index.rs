@@ -143,6 +143,18 @@ fn a_comparison_with_an_unfinished_run_has_not_passed() {
 }
 
 #[test]
+fn a_command_that_left_no_result_is_named_in_the_index() {
+    let directory = directory();
+    let results = directory.path();
+    Run::TYPICAL.write(&results.join("good"), &mut Noise::new(1));
+    std::fs::create_dir(results.join("crashed")).expect("made");
+    std::fs::write(results.join("crashed/config.toml"), "").expect("written");
+    succeeded(run(&["report", text(results)]));
+    let index = read(&results.join("index.html"));
+    assert!(index.contains("crashed") && !index.contains("All checks passed"));
+}
+
+#[test]
 fn an_index_that_somebody_else_wrote_is_not_replaced() {
     let directory = directory();
     let results = directory.path();

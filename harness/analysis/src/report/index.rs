@@ -22,6 +22,8 @@ const MARK: &str = "data-written-by=\"synod report\"";
 /// What a folder of results holds.
 pub struct Index {
     results: Vec<Listed>,
+    /// Folders of commands that were killed, have failed, or are still at work.
+    unfinished: Vec<String>,
     /// The pages of results that have none yet, with what belongs to them.
     missing: Vec<(PathBuf, String)>,
     /// Whether there are runs that stand for themselves, so that one page can have them all.
@@ -67,6 +69,7 @@ impl Index {
     pub fn read(directory: &Path) -> anyhow::Result<Index> {
         let mut index = Index {
             results: Vec::new(),
+            unfinished: Vec::new(),
             missing: Vec::new(),
             has_runs: false,
         };
@@ -89,6 +92,10 @@ impl Index {
         }
         let is_run = path.join(names::RESULT).exists();
         if !is_run && !path.join(names::COMPARISON).exists() {
+            let beginnings = [names::CONFIGURATION, names::MATRIX];
+            if beginnings.iter().any(|name| path.join(name).exists()) {
+                self.unfinished.push(folder_name(path));
+            }
             return Ok(());
         }
         let collection = Collection::read(path)?;
@@ -118,13 +125,17 @@ impl Index {
         let title = counted(self.results.len() as u64, "result");
         let failed = self.results.iter().filter(|one| one.problem.is_some());
         let failed = match failed.count() {
-            0 => "All checks passed.".to_owned(),
+            0 if self.unfinished.is_empty() => "All checks passed.".to_owned(),
+            0 => "These passed their checks.".to_owned(),
             count => format!("{count} of them failed, or are not durable."),
         };
         let body = html! {
             header data-written-by="synod report" {
                 h1 { (title) }
                 p { (failed) }
+                @if !self.unfinished.is_empty() {
+                    p { span.flag.bad { "not finished" } " " (self.unfinished.join(", ")) }
+                }
             }
             div.scroll {
                 table {
