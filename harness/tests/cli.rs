@@ -14,6 +14,7 @@ mod clean_hands;
 mod clean_stop;
 mod client;
 mod clusters;
+mod combinations;
 mod compare;
 mod dependencies;
 mod disks;

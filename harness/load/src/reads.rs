@@ -63,7 +63,12 @@ impl Reads {
     /// ones have waited longer, so the kinds take turns.
     pub fn divide(&mut self, count: u32, is_scheduled: bool) -> [(Kind, u32); 2] {
         let drawn = self.draw(count);
-        let (reads, writes) = ((self.kind(), drawn), (Kind::Writes, count - drawn));
+        // Without any run of reads, a history would wait for ever for the place of its next one.
+        let others = match self.mix.reads > 0.0 {
+            true => Kind::Writes,
+            false => Kind::Any,
+        };
+        let (reads, writes) = ((self.kind(), drawn), (others, count - drawn));
         self.were_first ^= is_scheduled && count > 0;
         match self.were_first {
             true => [reads, writes],
@@ -169,7 +174,11 @@ mod tests {
 
     #[test]
     fn neither_kind_always_has_the_earlier_starts() {
-        let mut reads = Reads::new(Mix::default(), 3);
+        let mix = Mix {
+            reads: 0.5,
+            ..Mix::default()
+        };
+        let mut reads = Reads::new(mix, 3);
         let writes_first =
             [9, 0, 9, 9].map(|count| matches!(reads.divide(count, true), [(Kind::Writes, _), _]));
         assert_eq!(writes_first, [false, false, true, false]);

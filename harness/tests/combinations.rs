@@ -1,0 +1,19 @@
+//! Flags of `synod run` that are right by themselves: together they work, or are refused with the reason.
+
+use crate::common::{directory, one_at_a_time, run};
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+#[test]
+fn a_load_that_only_writes_has_a_whole_history() {
+    let (_turn, out) = (one_at_a_time(), directory());
+    let out = out.path().to_str().expect("utf-8");
+    let load = "run --json --seconds 1 --warmup 0 --segment-mib 8 --replicas 1 --outstanding 4 --clients 4";
+    let store = "--state-machine kv --payload 40 --keys zipfian --check-history --durability none";
+    let finished = run(&[words(load), words(store), vec!["--out", out]].concat());
+    let history = &finished.json()["history"];
+    assert_eq!(history["linearizable"], true, "{}", finished.stderr);
+    assert!(history["operations"].as_u64() > Some(40), "{history}");
+}
