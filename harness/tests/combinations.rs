@@ -17,3 +17,17 @@ fn a_load_that_only_writes_has_a_whole_history() {
     assert_eq!(history["linearizable"], true, "{}", finished.stderr);
     assert!(history["operations"].as_u64() > Some(40), "{history}");
 }
+
+fn expect_refused(flags: &[&str], why: &str) {
+    let finished = run(&[&["run"], flags].concat());
+    assert_eq!(finished.code, Some(2), "{flags:?}");
+    assert!(finished.complaint().contains(why), "{}", finished.stderr);
+}
+
+#[test]
+fn a_fault_that_needs_more_servers_is_refused() {
+    let wipe = ["--replicas", "2", "--fault", "wipe follower at 1s"];
+    expect_refused(&wipe, "--replicas 3 or more");
+    let kill = ["--system", "redis", "--fault", "kill follower at 1s"];
+    expect_refused(&kill, "neither followers nor links");
+}

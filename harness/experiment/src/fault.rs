@@ -324,6 +324,12 @@ impl Fault {
                 return Err("name the replica that is to lead, or `follower` for any".into());
             }
         }
+        if replicas == 2 && matches!(self.verb(), Some(Verb::Wipe | Verb::Reinit)) {
+            return Err(
+                "a replica is readmitted by a quorum of the others: use --replicas 3 or more"
+                    .into(),
+            );
+        }
         let several = match &self.action {
             Action::Replicas(verb, who) if verb.costs_data() => match who {
                 Who::Leader | Who::Follower => replicas == 1,

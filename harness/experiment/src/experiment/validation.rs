@@ -237,7 +237,7 @@ impl Experiment {
             )));
         }
         for RequestedFault { fault, request } in &self.faults {
-            let fits = fault.check(self.replicas, self.seconds);
+            let fits = fault.check(self.system.servers(self.replicas), self.seconds);
             let why = fits.err().or_else(|| self.obstacle(fault));
             if let Some(why) = why {
                 return Err(usage(format!("{request}: {why}")));
