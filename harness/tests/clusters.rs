@@ -101,7 +101,7 @@ fn a_library_refuses_the_flags_for_rules_that_it_does_not_have() {
         let flag = format!("--no-{rule}");
         let refused = run(&["run", &flag, "--system", "raft-rs"]);
         assert_eq!(refused.code, Some(2), "{}", refused.stderr);
-        let expected = format!("{flag}: only Synod's leader");
+        let expected = format!("{flag}: only Synod's protocol");
         assert!(refused.complaint().contains(&expected), "{flag}");
     }
 }

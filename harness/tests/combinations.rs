@@ -31,3 +31,14 @@ fn a_fault_that_needs_more_servers_is_refused() {
     let kill = ["--system", "redis", "--fault", "kill follower at 1s"];
     expect_refused(&kill, "neither followers nor links");
 }
+
+#[test]
+fn a_flag_that_a_baseline_would_ignore_is_refused() {
+    for flags in [
+        "--system raft-rs --driver uring",
+        "--transport tcp --driver own",
+        "--system raft-rs --snapshot-distance 1048576",
+    ] {
+        expect_refused(&words(flags), "only Synod");
+    }
+}

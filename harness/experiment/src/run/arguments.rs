@@ -201,11 +201,11 @@ impl RunArguments {
             )));
         }
         if let Some(flag) = self
-            .flag_for_our_leader()
+            .flag_for_our_protocol()
             .filter(|_| self.system != System::Synod)
         {
             return Err(usage(format!(
-                "{flag}: only Synod's leader has this rule; leave out this flag or --system"
+                "{flag}: only Synod's protocol has this rule; leave out this flag or --system"
             )));
         }
         if (self.no_gso || self.no_gro) && self.driver == Some(DriverChoice::Quinn) {
@@ -218,6 +218,14 @@ impl RunArguments {
         if (self.no_gso || self.no_gro) && self.system.family(transport) == Family::Baseline {
             return Err(usage(
                 "--no-gso and --no-gro: only Synod over QUIC can do without offloads; leave out these flags, or --system and --transport",
+            ));
+        }
+        let is_ours = self
+            .driver
+            .is_some_and(|driver| driver != DriverChoice::Quinn);
+        if is_ours && self.system.family(transport) == Family::Baseline {
+            return Err(usage(
+                "--driver: only Synod over QUIC has a choice; leave out this flag, or --system and --transport",
             ));
         }
         if let Some(flag) = self
@@ -233,7 +241,7 @@ impl RunArguments {
     }
 
     /// One of the given flags that change a rule of Synod's protocol. A library would ignore it without a word.
-    fn flag_for_our_leader(&self) -> Option<&'static str> {
+    fn flag_for_our_protocol(&self) -> Option<&'static str> {
         first_given(&[
             ("--linger", self.linger.is_some()),
             ("--no-thrift", self.no_thrift),
@@ -241,6 +249,7 @@ impl RunArguments {
             ("--always-relay", self.always_relay),
             ("--no-gathering", self.no_gathering),
             ("--no-throttling", self.no_throttling),
+            ("--snapshot-distance", self.snapshot_distance.is_some()),
         ])
     }
 
