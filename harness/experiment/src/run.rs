@@ -117,7 +117,7 @@ async fn measure(
         mut faults,
         mut disk_failed,
     } = Window::measure(cluster, links, progress).await?;
-    find_outages(cluster.layout, &load, &mut faults)?;
+    find_outages(cluster.plan, cluster.layout, &load, &mut faults)?;
     let concluded = match load.incomplete {
         None => cluster.conclude(&load, &faults, progress).await,
         Some(_) => Ok(Conclusion::unchecked(load.read_back)),
@@ -142,6 +142,7 @@ async fn measure(
 
 /// What clients saw of each fault.
 fn find_outages(
+    plan: &Plan,
     layout: &Layout,
     load: &LoadResult,
     faults: &mut [FaultReport],
@@ -155,7 +156,12 @@ fn find_outages(
         true => &outages::empty_intervals(&timeline.acknowledged),
         false => &load.stalls,
     };
-    outages::attribute(faults, stalls, &timeline);
+    outages::attribute(
+        faults,
+        stalls,
+        &timeline,
+        plan.surge.map(|surge| surge.at_ms),
+    );
     // Adapters of other systems report the longest gap only, and that exactly.
     if let ([fault], true) = (faults, load.stalls.is_empty()) {
         fault.gap_ms = Some(load.longest_gap_ms);

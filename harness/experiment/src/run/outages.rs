@@ -2,6 +2,7 @@
 
 use synod_load::percentiles::INTERVAL_MS;
 use synod_records::fault_report::FaultReport;
+use synod_records::surge::Surge;
 use synod_records::timeline::Timeline;
 
 const INTERVAL_NS: u64 = INTERVAL_MS * 1_000_000;
@@ -37,15 +38,21 @@ pub fn empty_intervals(acknowledged: &[u64]) -> Vec<(u64, u64)> {
     stalls
 }
 
-/// Fills in the gap and the time to recovery of every fault. `stalls` are in nanoseconds of the window.
-pub fn attribute(faults: &mut [FaultReport], stalls: &[(u64, u64)], timeline: &Timeline) {
+/// Fills in the gap and the time to recovery of every fault. `stalls` are in nanoseconds of the window. What is usual is judged
+/// before the first fault, and before a surge.
+pub fn attribute(
+    faults: &mut [FaultReport],
+    stalls: &[(u64, u64)],
+    timeline: &Timeline,
+    surge_at_ms: Option<u64>,
+) {
     let begins: Vec<u64> = faults.iter().map(|fault| fault.began_at_ms).collect();
     let service = Service::of(timeline);
     let end_ms = service.acknowledged.len() as u64 * INTERVAL_MS;
     let Some(first_ms) = begins.first() else {
         return;
     };
-    let usual = service.usual_before(*first_ms);
+    let usual = service.usual_before(surge_at_ms.unwrap_or(u64::MAX).min(*first_ms));
     for (index, fault) in faults.iter_mut().enumerate() {
         let from_ms = fault.began_at_ms;
         let until_ms = begins.get(index + 1).copied().unwrap_or(end_ms);
@@ -68,15 +75,18 @@ pub fn attribute(faults: &mut [FaultReport], stalls: &[(u64, u64)], timeline: &T
     }
 }
 
-/// The faults after which the service had time to be as before, and was not.
-pub fn lasting(faults: &[FaultReport], window_ms: u64) -> Vec<String> {
+/// The faults after which the service had time to be as before, and was not. A surge keeps the p99 up by itself, so only faults
+/// after its end are judged.
+pub fn lasting(faults: &[FaultReport], window_ms: u64, surge: Option<Surge>) -> Vec<String> {
     let next = faults.iter().skip(1).map(|fault| fault.began_at_ms);
     let until = next.chain([window_ms]);
     let lasting = faults.iter().zip(until).filter(|(fault, until_ms)| {
         // Shorter stretches before a fault say little about what was usual.
-        let is_known = fault.began_at_ms >= STRETCH as u64 * INTERVAL_MS;
+        let usual_ms = surge.map_or(fault.began_at_ms, |surge| surge.at_ms);
+        let is_known = usual_ms >= STRETCH as u64 * INTERVAL_MS;
+        let is_calm = surge.is_none_or(|surge| surge.end_ms() <= fault.began_at_ms);
         let had_time = fault.ended_at_ms + RETURN_MS_MAX <= *until_ms;
-        is_known && had_time && fault.recovered_after_ms.is_none()
+        is_known && is_calm && had_time && fault.recovered_after_ms.is_none()
     });
     let words = lasting.map(|(fault, until_ms)| {
         let seconds = (until_ms - fault.ended_at_ms) / 1_000;
@@ -256,7 +266,7 @@ mod tests {
             (2_995_000_000, 3_030_000_000),
         ];
         let mut faults = [fault(1_000), fault(3_000)];
-        attribute(&mut faults, &stalls, &timeline(&acknowledged, 0..0));
+        attribute(&mut faults, &stalls, &timeline(&acknowledged, 0..0), None);
         assert_eq!(faults[0].gap_ms, Some(400.0));
         assert_eq!(faults[0].recovered_after_ms, Some(1_000));
         assert_eq!(faults[1].gap_ms, Some(35.0));
@@ -271,11 +281,38 @@ mod tests {
         acknowledged[25..40].fill(2);
         let mut faults = [fault(1_000)];
         let stalls = [(1_000_000_000, 1_300_000_000)];
-        attribute(&mut faults, &stalls, &timeline(&acknowledged, 0..0));
+        attribute(&mut faults, &stalls, &timeline(&acknowledged, 0..0), None);
         assert_eq!(faults[0].recovered_after_ms, Some(3_000));
-        attribute(&mut faults, &stalls, &timeline(&acknowledged, 40..50));
+        attribute(&mut faults, &stalls, &timeline(&acknowledged, 40..50), None);
         // The median of half a second is as before when three of its five intervals are.
         assert_eq!(faults[0].recovered_after_ms, Some(3_800));
+    }
+
+    #[test]
+    fn a_surge_before_a_fault_is_not_what_is_usual() {
+        let mut acknowledged = vec![100; 80];
+        acknowledged[10..40].fill(500);
+        let mut faults = [fault(5_000)];
+        attribute(
+            &mut faults,
+            &[],
+            &timeline(&acknowledged, 0..0),
+            Some(1_000),
+        );
+        assert_eq!(faults[0].recovered_after_ms, Some(0));
+    }
+
+    #[test]
+    fn only_a_fault_after_a_surge_has_to_be_recovered_from() {
+        let judged = [1_000, 4_500].map(|at_ms| {
+            let surge = Surge {
+                factor: 5,
+                at_ms,
+                lasts_ms: 1_000,
+            };
+            lasting(&[fault(5_000)], 60_000, Some(surge)).len()
+        });
+        assert_eq!(judged, [1, 0]);
     }
 
     /// Before the fault, 600 replies come together every 600 ms.
@@ -285,7 +322,7 @@ mod tests {
         for (after, expected) in [(burst(600), Some(0)), ([100; 6], Some(0)), (burst(1), None)] {
             let acknowledged = [burst(600).repeat(5), after.repeat(10)].concat();
             let mut faults = [fault(3_000)];
-            attribute(&mut faults, &[], &timeline(&acknowledged, 0..0));
+            attribute(&mut faults, &[], &timeline(&acknowledged, 0..0), None);
             assert_eq!(faults[0].recovered_after_ms, expected, "{after:?}");
         }
     }
@@ -294,7 +331,7 @@ mod tests {
     fn a_load_with_hardly_any_replies_is_back_with_the_next_one() {
         let (mut acknowledged, mut faults) = ([0; 120], [fault(600)]);
         acknowledged[8] = 1;
-        attribute(&mut faults, &[], &timeline(&acknowledged, 0..0));
+        attribute(&mut faults, &[], &timeline(&acknowledged, 0..0), None);
         assert_eq!(faults[0].recovered_after_ms, Some(0));
     }
 
@@ -305,7 +342,7 @@ mod tests {
             (1_000_000_000, 1_042_000_000),
             (9_000_000_000, 9_050_000_000),
         ];
-        attribute(&mut faults, &stalls, &timeline(&[100; 120], 0..0));
+        attribute(&mut faults, &stalls, &timeline(&[100; 120], 0..0), None);
         assert_eq!(faults[0].recovered_after_ms, Some(100));
     }
 
@@ -314,13 +351,13 @@ mod tests {
         let mut faults = [fault(3_000), fault(20_000)];
         faults[1].recovered_after_ms = Some(500);
         assert_eq!(
-            lasting(&faults, 60_000),
+            lasting(&faults, 60_000, None),
             ["throughput and p99 were not back 16 s after the end of `kill leader`"]
         );
         // The first has no time before the second, and the second none before the end.
         let faults = [fault(3_000), fault(6_000)];
-        assert!(lasting(&faults, 16_000).is_empty());
-        assert!(lasting(&[fault(0)], 60_000).is_empty());
+        assert!(lasting(&faults, 16_000, None).is_empty());
+        assert!(lasting(&[fault(0)], 60_000, None).is_empty());
     }
 
     #[test]
@@ -340,7 +377,7 @@ mod tests {
     #[test]
     fn a_fault_that_nobody_notices_has_no_gap_and_is_over_at_once() {
         let mut faults = [fault(1_000)];
-        attribute(&mut faults, &[], &timeline(&[100; 30], 0..0));
+        attribute(&mut faults, &[], &timeline(&[100; 30], 0..0), None);
         assert_eq!(
             (faults[0].gap_ms, faults[0].recovered_after_ms),
             (None, Some(0))
@@ -361,6 +398,7 @@ mod tests {
             &mut faults,
             &[(0, 900_000_000)],
             &timeline(&[100; 30], 0..0),
+            None,
         );
         assert_eq!(faults[0].gap_ms, Some(900.0));
         assert_eq!(faults[0].recovered_after_ms, None);
@@ -370,7 +408,7 @@ mod tests {
     #[test]
     fn a_fault_is_not_judged_if_the_next_one_or_the_end_follows_at_once() {
         let mut faults = [1_000, 1_000, 1_500, 2_600].map(fault);
-        attribute(&mut faults, &[], &timeline(&[100; 30], 0..0));
+        attribute(&mut faults, &[], &timeline(&[100; 30], 0..0), None);
         assert_eq!(faults.map(|it| it.unjudged), [true, false, false, true]);
     }
 }

@@ -197,7 +197,7 @@ fn problems(plan: &Plan, measured: &Measured) -> Vec<String> {
     problems.extend(load.first_errors());
     if plan.subject.system == System::Synod {
         let window_ms = u64::from(plan.seconds) * 1_000;
-        problems.extend(outages::lasting(&measured.faults, window_ms));
+        problems.extend(outages::lasting(&measured.faults, window_ms, plan.surge));
     }
     problems.extend(punctuality::problem(
         load,
