@@ -226,14 +226,24 @@ fn flags(runs: &[RunFolder], summary: &Summary) -> Vec<String> {
         flags.push("interval too wide".into());
     }
     let fewest = runs.iter().map(|run| run.result.acknowledged).min();
-    if let Load::Closed { outstanding, .. } = runs[0].result.load {
-        let rounds = fewest.unwrap_or(0) / u64::from(outstanding.max(1));
+    let mut samples = fewest;
+    if let Load::Closed {
+        outstanding,
+        greedy,
+        ..
+    } = runs[0].result.load
+    {
+        if greedy.is_some() {
+            // Its commands count for the throughput alone.
+            samples = runs.iter().map(|run| run.result.latency_us.count).min();
+        }
+        let rounds = fewest.unwrap_or(0) / u64::from(outstanding.max(1) + greedy.unwrap_or(0));
         if rounds < ROUNDS_MIN {
             flags.push(format!("throughput rests on {rounds} rounds of the loop"));
         }
     }
     for (name, one_in) in [("p99", 100), ("p99.9", 1_000)] {
-        let beyond = fewest.unwrap_or(0) / one_in;
+        let beyond = samples.unwrap_or(0) / one_in;
         if beyond < SAMPLES_BEYOND_MIN {
             flags.push(format!("{name} rests on {beyond} samples beyond it"));
         }
@@ -347,6 +357,27 @@ mod tests {
             flags.iter().any(|flag| flag.contains("rounds of the loop"))
         };
         assert_eq!([576, 64 * ROUNDS_MIN].map(is_flagged), [true, false]);
+    }
+
+    #[test]
+    fn the_commands_of_a_greedy_client_are_no_samples_of_latency() {
+        let mut result = RunResult {
+            load: Load::closed(1, 1),
+            acknowledged: 10_000_000,
+            ..RunResult::default()
+        };
+        if let Load::Closed { greedy, .. } = &mut result.load {
+            *greedy = Some(4_096);
+        }
+        result.latency_us.count = 2_500;
+        let runs = [RunFolder {
+            path: "run".into(),
+            result,
+            timeline: None,
+            latencies: None,
+        }];
+        let flags = flags(&runs, &summary(&runs).unwrap()).concat();
+        assert!(flags.contains("p99.9 rests on 2 samples"), "{flags}");
     }
 
     #[test]
