@@ -15,6 +15,8 @@ const SLOTS_FIRST: u64 = 256;
 pub(crate) const FETCH_SLOTS_MAX: u64 = 4_096;
 /// Silence alone gives an answer at most so many times the usual time.
 const PATIENCE_TIMES_MAX: u64 = 16;
+/// A replica that falls behind again within this time goes on with the same window.
+const RELAPSE_NS: u64 = 1_000_000_000;
 
 #[derive(Clone, Debug)]
 pub struct Fetches {
@@ -28,6 +30,8 @@ pub struct Fetches {
     recent: (u64, u64),
     /// Whether there has been an answer to go by.
     is_measured: bool,
+    /// Since when nothing has been missing.
+    caught_up_at: Option<Time>,
     /// No requests before this time, because of this peer.
     pause: Option<(ReplicaId, Time)>,
     /// The pause ends as soon as this replica's own disk has caught up.
@@ -70,6 +74,7 @@ impl Fetches {
             slots: SLOTS_FIRST,
             recent: (0, 0),
             is_measured: false,
+            caught_up_at: None,
             pause: None,
             awaits_disk: false,
             silent_since: None,
@@ -92,6 +97,10 @@ impl Fetches {
         ranges_max: usize,
     ) -> Option<FetchRange> {
         self.forget(held);
+        // The link may be narrow by now, and a full window would bring a copy of each range at each repetition.
+        if (self.caught_up_at.take()).is_some_and(|at| now.since(at) > RELAPSE_NS) {
+            (self.is_measured, self.slots, self.recent) = (false, SLOTS_FIRST, (0, 0));
+        }
         let mut except = None;
         if let Some((source, until)) = self.pause {
             if now < until {
@@ -197,9 +206,9 @@ impl Fetches {
             .is_some_and(|since| now.since(since) >= patience_ns)
     }
 
-    /// A snapshot has come in place of the slots, so those requests were not in vain.
+    /// A snapshot has come in place of the slots, so those requests were not in vain, and the link was not silent.
     pub fn note_snapshot(&mut self) {
-        self.unanswered_since = None;
+        (self.silent_since, self.unanswered_since) = (None, None);
     }
 
     /// An answer that was wanted has come from a source this far away.
@@ -215,7 +224,8 @@ impl Fetches {
     }
 
     /// Nothing is missing any more. By the next time, the links may be quite different.
-    pub fn caught_up(&mut self) {
+    pub fn caught_up(&mut self, now: Time) {
+        self.caught_up_at.get_or_insert(now);
         (self.silence_ns, self.transfer, self.unanswered_since) = Default::default();
     }
 
@@ -393,5 +403,14 @@ mod tests {
         fetches.asked(first, ReplicaId(2), Time(10));
         let again = fetches.next(Time(10), Slot(162), Slot(238), 4).unwrap();
         assert_eq!((again.from, again.through), (Slot(163), Slot(182)));
+    }
+
+    #[test]
+    fn the_time_of_a_download_is_no_silence_of_the_link() {
+        let (mut fetches, config) = (Fetches::new(), Config::new(ReplicaId(1), 3, 0));
+        fetches.wait(Time(0), &config);
+        fetches.note_snapshot();
+        let patience_ns = fetches.patience_ns(Time(10_000_000_000), &config);
+        assert_eq!(patience_ns, config.timers.retransmit_ns);
     }
 }

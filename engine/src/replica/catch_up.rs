@@ -116,7 +116,7 @@ impl Replica {
         }
         let held = self.slots.commit_index();
         if held >= self.learner.known() {
-            return self.fetches.caught_up();
+            return self.fetches.caught_up(now);
         }
         let heard = self.election.worth_waiting_for(now, &self.config, held);
         if !self.learner.is_impatient(now, patience_ns) && !self.fetches.waits_in_vain(held, heard)

@@ -56,11 +56,11 @@ fn source(trim_floor: Slot) -> Message {
 }
 
 /// How many answers that are sent in three minutes are new, and how many are copies.
-fn answers(trim_floor: Slot) -> (usize, usize) {
-    let (mut one, heartbeat) = (One::new(config(3)), source(trim_floor));
+fn answers(mut one: One, from_ms: u64, trim_floor: Slot) -> (usize, usize) {
+    let heartbeat = source(trim_floor);
     let (mut link, mut busy_until) = (VecDeque::new(), 0);
     let (mut seen, mut copies) = (HashSet::new(), 0);
-    for ms in (0..180_000).step_by(30) {
+    for ms in (from_ms..from_ms + 180_000).step_by(30) {
         let mut sent = one.at(ms).receive(2, heartbeat.clone());
         if link.front().is_some_and(|(at, _)| *at <= ms) {
             sent.extend(one.receive(2, link.pop_front().unwrap().1));
@@ -77,13 +77,30 @@ fn answers(trim_floor: Slot) -> (usize, usize) {
 
 #[test]
 fn only_the_first_fetch_brings_copies() {
-    let (new, copies) = answers(Slot(1));
+    let (new, copies) = answers(One::new(config(3)), 0, Slot(1));
+    assert!(new > 20 && copies <= 6, "{new} new, {copies} copies");
+}
+
+#[test]
+fn a_later_catch_up_brings_as_few_copies_as_the_first() {
+    let (mut one, heartbeat) = (One::new(config(3)), leading(ballot(1, 2), 20));
+    let mut answered = 0;
+    for ms in (0..3_000).step_by(30) {
+        let mut sent = one.at(ms).receive(2, heartbeat.clone());
+        sent.extend(one.tick());
+        for (.., message) in sent.iter().filter_map(|each| answer(&each.message)) {
+            one.receive(2, message);
+            answered += 1;
+        }
+    }
+    assert_eq!(answered, 1);
+    let (new, copies) = answers(one, 3_000, Slot(1));
     assert!(new > 20 && copies <= 6, "{new} new, {copies} copies");
 }
 
 #[test]
 fn only_the_first_part_of_a_snapshot_brings_copies() {
-    let (new, copies) = answers(SNAPSHOT.slot);
+    let (new, copies) = answers(One::new(config(3)), 0, SNAPSHOT.slot);
     assert!(new > 80 && copies <= 2, "{new} new, {copies} copies");
 }
 
