@@ -315,7 +315,8 @@ fn counterpart(cells: &[LoadedCell], index: usize, baseline: &Word<System>) -> O
         let other = &cells[*other];
         let (a, b) = (&this.cell, &other.cell);
         (
-            machine(this) == machine(other),
+            // A single server stands beside the smallest cluster.
+            (machine(this) == machine(other), Reverse(b.replicas)),
             faults(this) == faults(other),
             (
                 a.durability == b.durability,
@@ -339,6 +340,15 @@ fn figures(cells: &[LoadedCell], index: usize, figure: Figure) -> Vec<f64> {
 mod tests {
     use super::*;
 
+    fn folder(result: RunResult) -> RunFolder {
+        RunFolder {
+            path: "run".into(),
+            result,
+            timeline: None,
+            latencies: None,
+        }
+    }
+
     #[test]
     fn a_closed_loop_with_few_rounds_is_flagged() {
         let is_flagged = |acknowledged| {
@@ -347,12 +357,7 @@ mod tests {
                 acknowledged,
                 ..RunResult::default()
             };
-            let runs = [RunFolder {
-                path: "run".into(),
-                result,
-                timeline: None,
-                latencies: None,
-            }];
+            let runs = [folder(result)];
             let flags = flags(&runs, &summary(&runs).unwrap());
             flags.iter().any(|flag| flag.contains("rounds of the loop"))
         };
@@ -370,14 +375,23 @@ mod tests {
             *greedy = Some(4_096);
         }
         result.latency_us.count = 2_500;
-        let runs = [RunFolder {
-            path: "run".into(),
-            result,
-            timeline: None,
-            latencies: None,
-        }];
+        let runs = [folder(result)];
         let flags = flags(&runs, &summary(&runs).unwrap()).concat();
         assert!(flags.contains("p99.9 rests on 2 samples"), "{flags}");
+    }
+
+    #[test]
+    fn a_single_server_is_compared_with_the_smallest_cluster() {
+        let cells = [(System::Synod, 1), (System::Synod, 5), (System::Redis, 1)];
+        let cells = cells.map(|(system, replicas)| {
+            let result = RunResult {
+                system: Word::of(system),
+                replicas,
+                ..RunResult::default()
+            };
+            cell(Path::new(""), vec![folder(result)])
+        });
+        assert_eq!(counterpart(&cells, 2, &Word::of(System::Synod)), Some(0));
     }
 
     #[test]
