@@ -196,8 +196,14 @@ impl Matrix {
 
     /// All points, those of the same conditions next to each other.
     pub fn points(&self) -> Vec<Point> {
-        let mut points = Vec::new();
+        self.points_by_conditions().concat()
+    }
+
+    /// The points that are compared with each other. A point stands only in the first group that has it.
+    fn points_by_conditions(&self) -> Vec<Vec<Point>> {
+        let mut groups: Vec<Vec<Point>> = Vec::new();
         for conditions in self.conditions() {
+            let mut points = Vec::new();
             for (system, transport) in self.systems_under_test() {
                 let point = Point {
                     system,
@@ -208,12 +214,18 @@ impl Matrix {
                     },
                 };
                 // One server is the same beside clusters of any size.
-                if !points.contains(&point) {
+                if !groups
+                    .iter()
+                    .flatten()
+                    .chain(&points)
+                    .any(|known| *known == point)
+                {
                     points.push(point);
                 }
             }
+            groups.push(points);
         }
-        points
+        groups
     }
 
     /// Each system over each transport that it has.

@@ -14,13 +14,13 @@ pub struct Turn {
 /// on the machine meanwhile meets all of them, and nobody always runs after the same neighbour. Of a single system it is the conditions that
 /// are compared, so they take turns.
 pub fn schedule(matrix: &Matrix) -> Vec<Turn> {
-    let points = matrix.points();
-    let each = match matrix.systems_under_test().len() {
-        1 => points.len().max(1),
-        systems => systems,
-    };
+    let is_one_system = matrix.systems_under_test().len() == 1;
+    let mut groups = matrix.points_by_conditions();
+    if is_one_system {
+        groups = vec![groups.concat()];
+    }
     let mut turns = Vec::new();
-    for group in points.chunks(each) {
+    for group in groups.iter().filter(|group| !group.is_empty()) {
         for repeat in 0..matrix.repeat {
             let first = repeat as usize % group.len();
             let mut round = [&group[first..], &group[..first]].concat();
@@ -65,6 +65,23 @@ mod tests {
             })
             .collect();
         assert_eq!(folders, expected);
+    }
+
+    #[test]
+    fn a_server_that_has_only_one_size_does_not_part_the_others() {
+        let matrix = Matrix {
+            systems: vec![System::Synod, System::Etcd, System::Redis],
+            replicas: vec![3, 5],
+            outstanding: vec![1, 64],
+            repeat: 2,
+            ..Matrix::default()
+        };
+        let turns = schedule(&matrix);
+        let of_five = turns
+            .iter()
+            .filter(|turn| turn.point.conditions.replicas == 5);
+        let repeats: Vec<u32> = of_five.map(|turn| turn.repeat).collect();
+        assert_eq!(repeats, [0, 0, 1, 1, 0, 0, 1, 1]);
     }
 
     #[test]
