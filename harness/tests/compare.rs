@@ -187,6 +187,10 @@ fn what_can_not_be_compared_is_refused_before_anything_runs() {
     refused(&run(&["sweep", text(&matrix)]), &["m.toml:2", "system"]);
     write(&matrix, "replicas = []\n");
     refused(&run(&["sweep", text(&matrix)]), &["m.toml", "replicas: "]);
+    for zero in ["outstanding = [0]", "clients = 0", "repeat = 0"] {
+        write(&matrix, zero);
+        refused(&run(&["sweep", text(&matrix)]), &[" = 0: ", "from 1 to"]);
+    }
     refused(&run(&["sweep", "nowhere.toml"]), &["nowhere.toml"]);
     let left = std::fs::read_dir(out.path()).expect("ours").count();
     assert_eq!(left, 0, "something was written although nothing ran");

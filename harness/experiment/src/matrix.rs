@@ -1,6 +1,7 @@
 //! Runs of many systems under many conditions, interleaved: what `synod compare` and `synod sweep` have in common.
 
 pub mod arguments;
+mod check;
 mod hashes;
 mod network;
 mod point;
@@ -8,18 +9,13 @@ mod runner;
 mod schedule;
 mod table;
 
-use std::path::Path;
-
 use clap::ValueEnum;
 use serde::{Deserialize, Deserializer, Serialize};
 use synod_node::choices::{Acknowledgement, Consistency, MachineChoice};
-use synod_process::failure::usage;
-use synod_process::progress::thousands;
 use synod_records::load_file::Load;
 use synod_records::mix::{Keys, Mix};
 use synod_records::system::{System, Transport};
 
-use crate::experiment::validation::check_inventory;
 use crate::experiment::{CONNECTIONS_DEFAULT, Experiment, RequestedFault, WrittenIn};
 use crate::fault::Fault;
 
@@ -28,8 +24,6 @@ pub use runner::{MatrixRunner, SystemsUnderTest};
 
 /// Closed loops, if nothing is said about the load.
 pub const OUTSTANDING_DEFAULT: [u32; 3] = [1, 64, 1_024];
-/// Nobody waits for more; a mistyped list ends here and not after a week.
-const RUNS_MAX: usize = 4_096;
 
 /// What is varied, and what all runs share: a `sweep.toml`, in which everything that is left out has a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -127,41 +121,6 @@ impl Matrix {
             self.outstanding = OUTSTANDING_DEFAULT.to_vec();
         }
         self
-    }
-
-    /// Fails now rather than in every run.
-    pub fn check(&self, inventory: Option<&Path>) -> anyhow::Result<()> {
-        for (empty, what) in [
-            (self.systems.is_empty(), "systems"),
-            (self.transports.is_empty(), "transports"),
-            (self.replicas.is_empty(), "replicas"),
-            (self.payload_bytes.is_empty(), "payload_bytes"),
-            (self.clients.is_empty(), "clients"),
-            (
-                self.outstanding.is_empty() && self.rates.is_empty(),
-                "outstanding or rates",
-            ),
-        ] {
-            if empty {
-                return Err(usage(format!("{what}: at least one value is needed")));
-            }
-        }
-        let points = self.points();
-        let runs = points.len() * self.repeat as usize;
-        if runs > RUNS_MAX {
-            return Err(usage(format!(
-                "this makes {} runs, and the limit is {}",
-                thousands(runs as u64),
-                thousands(RUNS_MAX as u64)
-            )));
-        }
-        for point in &points {
-            let mut experiment = self.experiment(point, 0);
-            experiment.inventory = inventory.map(Path::to_owned);
-            experiment.check()?;
-        }
-        let most = self.replicas.iter().max().copied();
-        check_inventory(inventory, most.unwrap_or_default())
     }
 
     /// One run; where its files go is for the caller to say.
@@ -306,6 +265,8 @@ pub fn bundled_systems() -> Vec<System> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
     use synod_process::toml_file;
 
