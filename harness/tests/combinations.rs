@@ -42,3 +42,12 @@ fn a_flag_that_a_baseline_would_ignore_is_refused() {
         expect_refused(&words(flags), "only Synod");
     }
 }
+
+#[test]
+fn more_than_the_adapter_takes_is_refused_before_servers_start() {
+    expect_refused(
+        &words("--system etcd --outstanding 16384"),
+        "8,192 with etcd",
+    );
+    expect_refused(&words("--system redis --clients 128"), "64 with redis");
+}

@@ -37,6 +37,13 @@ pub enum System {
     Redis,
 }
 
+/// The most commands in flight that the adapter of other projects' servers takes. An open loop that reaches it does not hold its rate.
+pub const ADAPTER_OUTSTANDING_MAX: u32 = 8_192;
+/// The most clients that it plays.
+pub const ADAPTER_CLIENTS_MAX: u32 = 64;
+/// The most commands that it offers in a second.
+pub const ADAPTER_RATE_MAX: u64 = 10_000_000;
+
 impl System {
     /// As on the command line and in results.
     pub fn name(self) -> String {

@@ -6,13 +6,12 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use synod_records::load_file::LoadPart;
+use synod_records::system::{ADAPTER_CLIENTS_MAX, ADAPTER_OUTSTANDING_MAX, ADAPTER_RATE_MAX};
 
 use crate::system::System;
 
 /// Servers of a cluster. Larger ones exist nowhere in practice.
 pub const REPLICAS_MAX: u8 = 9;
-/// Writes in flight over all connections; an open loop that reaches it does not hold its rate.
-pub const OUTSTANDING_MAX: u32 = 8_192;
 /// A value of NATS is limited to 1 MiB, a node of ZooKeeper to a little less.
 const PAYLOAD_BYTES_MAX: i64 = 1_000_000;
 /// The stamp that tells a value from every other.
@@ -94,13 +93,13 @@ pub struct LoadArguments {
     #[command(flatten)]
     pub cluster: ClusterArguments,
     /// Closed loop: writes in flight, over all connections.
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(OUTSTANDING_MAX)))]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(ADAPTER_OUTSTANDING_MAX)))]
     pub outstanding: Option<u32>,
     /// Open loop: writes per second, each timed from its intended start.
-    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=ADAPTER_RATE_MAX))]
     pub rate: Option<u64>,
     /// Connections; by default a few, see README.md.
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(ADAPTER_CLIENTS_MAX)))]
     pub clients: Option<u32>,
     /// Play only these of the clients, from the FIRST of 0; the load begins when stdin says so, as `synod load-process` does.
     #[arg(long, value_name = "FIRST:COUNT", value_parser = parse_part, requires = "clients")]

@@ -17,9 +17,10 @@ use synod_process::parent;
 use synod_records::load_file::{Load, LoadFile, LoadPart};
 use synod_records::load_result::{Event, ReadBack};
 use synod_records::mix::Mix;
+use synod_records::system::ADAPTER_OUTSTANDING_MAX;
 
 use crate::books::Books;
-use crate::cli::{LoadArguments, OUTSTANDING_MAX};
+use crate::cli::LoadArguments;
 use crate::client_loop::{ClientLoop, Offer, Reads, Tally};
 use crate::command::Patience;
 use crate::keys::Keys;
@@ -169,7 +170,7 @@ async fn client_loop<T: Target>(
         KeySpace::Unique => (Keys::Unique, Books::unique()),
         KeySpace::Bounded(keys) => (Keys::bounded(keys), Books::latest(keys)),
     };
-    let outstanding_max = (OUTSTANDING_MAX / clients) as usize;
+    let outstanding_max = (ADAPTER_OUTSTANDING_MAX / clients) as usize;
     Ok(ClientLoop {
         target: Rc::new(T::connect(cluster, index).await?),
         tag: u64::from(index) + 1,

@@ -14,7 +14,9 @@ use synod_process::failure::usage;
 use synod_process::memory_limit;
 use synod_process::progress::{counted, thousands};
 use synod_records::load_file::Load;
-use synod_records::system::{Family, Transport};
+use synod_records::system::{
+    ADAPTER_CLIENTS_MAX, ADAPTER_OUTSTANDING_MAX, ADAPTER_RATE_MAX, Family, Transport,
+};
 use synod_transport::client::OUTSTANDING_BYTES_MAX;
 
 use super::{Experiment, LOAD_PROCESSES_MAX, RequestedFault, WrittenIn};
@@ -38,6 +40,7 @@ impl Experiment {
         self.system.check(self.transport())?;
         self.check_payload()?;
         self.check_outstanding()?;
+        self.check_adapter()?;
         self.check_faults()?;
         self.network()?;
         self.check_surge()?;
@@ -202,6 +205,38 @@ impl Experiment {
             )));
         }
         Ok(())
+    }
+
+    /// Otherwise the load would fail once the servers run, and a comparison would blame them for it.
+    fn check_adapter(&self) -> anyhow::Result<()> {
+        let offered = match self.load {
+            Load::Closed { outstanding, .. } => (
+                self.written_in.name("--outstanding", "outstanding ="),
+                u64::from(outstanding),
+                u64::from(ADAPTER_OUTSTANDING_MAX),
+            ),
+            Load::Open { rate, .. } => (
+                self.written_in.name("--rate", "rates ="),
+                rate,
+                ADAPTER_RATE_MAX,
+            ),
+        };
+        let clients = (
+            self.written_in.name("--clients", "clients ="),
+            u64::from(self.load.clients()),
+            u64::from(ADAPTER_CLIENTS_MAX),
+        );
+        match [offered, clients]
+            .iter()
+            .find(|(_, given, most)| given > most)
+        {
+            Some((name, given, most)) if self.system.is_external() => Err(usage(format!(
+                "{name} {given}: the limit is {} with {}",
+                thousands(*most),
+                self.system.name()
+            ))),
+            Some(_) | None => Ok(()),
+        }
     }
 
     fn check_surge(&self) -> anyhow::Result<()> {

@@ -9,10 +9,10 @@ use async_nats::jetstream::stream::{Config, StorageType, Stream};
 use async_nats::jetstream::{self, Context};
 use bytes::Bytes;
 use futures_util::StreamExt;
+use synod_records::system::ADAPTER_OUTSTANDING_MAX;
 use tokio::time::timeout;
 
 use super::{ANSWER_MAX, Cluster, KeySpace, NAME, Target, urls};
-use crate::cli::OUTSTANDING_MAX;
 use crate::system::SERVER_NAME;
 use crate::values::Stamp;
 
@@ -29,7 +29,7 @@ impl Target for Nats {
         let connected = async_nats::connect(cluster.urls("nats")).await?;
         // Publishes that wait for their acknowledgement; ours are limited elsewhere.
         let context = ContextBuilder::new()
-            .max_ack_inflight(OUTSTANDING_MAX as usize)
+            .max_ack_inflight(ADAPTER_OUTSTANDING_MAX as usize)
             .build(connected);
         Ok(Nats {
             context,
