@@ -84,6 +84,10 @@ impl LoadArguments {
     pub fn load(&self) -> Load {
         let load = match self.rate {
             Some(rate) => Load::open(rate, self.clients),
+            // A closed loop has no more clients than commands, and the search needs them all.
+            None if self.find_peak.is_some() => {
+                Load::closed(OUTSTANDING_DEFAULT.max(self.clients), self.clients)
+            }
             None => Load::closed(
                 self.outstanding.unwrap_or(OUTSTANDING_DEFAULT),
                 self.clients,

@@ -26,7 +26,6 @@ use super::offer;
 use super::outcome::line;
 use super::peak::{Next, Rung, Search};
 use super::plan::Plan;
-use crate::experiment::OUTSTANDING_DEFAULT;
 use crate::run::punctuality::{BUSY_SHARE_MAX, PAUSE_SHARE};
 
 /// This share of the commands has to be answered in time.
@@ -48,9 +47,7 @@ impl Searcher<'_> {
     pub async fn find(&self) -> anyhow::Result<Peak> {
         let mut steps = Vec::new();
         let clients = self.plan.load.clients();
-        let closed =
-            Load::closed(OUTSTANDING_DEFAULT, clients).sharing(self.plan.load.connections());
-        let first = self.step(closed, &mut steps).await?;
+        let first = self.step(self.plan.load, &mut steps).await?;
         expect_nothing_lost(&first, 1)?;
         let mut search = Search::new(Rung::below(first.throughput_per_s));
         let (mut spoiled, mut failure) = (0, None);
