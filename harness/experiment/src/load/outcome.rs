@@ -92,6 +92,7 @@ pub fn table(plan: &Plan, result: &RunResult) -> String {
     rows.row("system", &system);
     let promise = match result.durability.as_str() {
         "sync" => "synced before it is acknowledged",
+        "replicated" => "acknowledged when all replicas have it in memory",
         "none" => "NOT DURABLE: acknowledged before it is synced",
         _ => "the system does not tell whether it syncs before it acknowledges",
     };
