@@ -324,6 +324,23 @@ fn a_running_cluster_is_loaded_and_its_results_are_those_of_a_run() {
 }
 
 #[test]
+fn reads_of_a_cluster_without_leases_do_not_pass_for_lease_reads() {
+    let folder = directory();
+    let files = Files::make(folder.path(), 1);
+    let _replica = files.start(1, true);
+    files.leader();
+    let target = format!("synod://{}", files.client_config().display());
+    let flags = "--seconds 1 --outstanding 4 --payload 40 --reads 1 --consistency lease";
+    let flags: Vec<&str> = flags.split(' ').collect();
+    let finished = load(&target, &folder.path().join("results"), &flags);
+    assert!(
+        finished.complaint().contains("`lease_ms`"),
+        "{}",
+        finished.stderr
+    );
+}
+
+#[test]
 fn an_interrupted_load_tells_what_it_has_measured() {
     let stub = Stub::start(Faults::default());
     let out = directory();

@@ -129,5 +129,11 @@ async fn offer(
     file::write(&folder.join(names::ENVIRONMENT), &environment)?;
     toml_file::write(&folder.join(names::CONFIGURATION), plan)?;
     let load = clients::play(plan, found, folder, progress).await?;
-    Ok(outcome::result(plan, found, machine, load))
+    let mut result = outcome::result(plan, found, machine, load);
+    if result.ok
+        && let Some(problem) = found.lacked_lease(plan).await
+    {
+        (result.ok, result.problems) = (false, vec![problem]);
+    }
+    Ok(result)
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use synod_engine::ids::ReplicaId;
+use synod_engine::wire::client::ReplicaStatus;
 use synod_load::redis::look::look;
 use synod_node::choices::{Acknowledgement, Consistency, MachineChoice};
 use synod_node::client_failure::failed;
@@ -15,6 +16,7 @@ use synod_node::status::StatusRecord;
 use synod_process::failure::{Unanswered, usage};
 use synod_process::progress::Progress;
 use synod_records::load_file::{ClusterTarget, RedisTarget, Target as Server};
+use synod_records::mix::Mix;
 use synod_records::system::{System, Transport};
 use synod_records::word::Word;
 use synod_transport::Client;
@@ -39,6 +41,8 @@ pub struct Found {
     pub state_machine: String,
     pub durability: Word<Acknowledgement>,
     pub clients: Clients,
+    /// The queries that its replicas had answered by a lease, if they tell.
+    leased: Option<u64>,
 }
 
 /// Who plays the clients.
@@ -118,6 +122,7 @@ impl Found {
                 path.display()
             ))
         })?;
+        let leased = |status: &ReplicaStatus| status.metrics.get(metrics::QUERIES_LEASED);
         let voters = leader.metrics.get(metrics::VOTERS);
         let server = Server::Cluster(ClusterTarget {
             cluster: file.cluster,
@@ -135,6 +140,17 @@ impl Found {
                 false => unknown(),
             },
             clients: Clients::Own { server, machine },
+            leased: statuses.values().map(leased).sum(),
+        })
+    }
+
+    /// After a load. A leader without a lease asks a quorum instead, and its clients can't tell.
+    pub async fn lacked_lease(&self, plan: &Plan) -> Option<String> {
+        let is_by_lease = |mix: &Mix| mix.reads > 0.0 && mix.consistency == Consistency::Lease;
+        let before = plan.mix.filter(is_by_lease).and(self.leased)?;
+        let after = Found::find(plan, None).await.ok()?.leased?;
+        (after == before).then(|| {
+            "no read was answered by a lease, so these are quorum reads: set `lease_ms` on the replicas".into()
         })
     }
 
@@ -149,6 +165,7 @@ impl Found {
                 server: Server::Redis(target),
                 machine: MachineChoice::Kv,
             },
+            leased: None,
         })
     }
 
@@ -178,6 +195,7 @@ impl Found {
             state_machine: "its own store".into(),
             durability: unknown(),
             clients: Clients::Adapter { program, addresses },
+            leased: None,
         })
     }
 
