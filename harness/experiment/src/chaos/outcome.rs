@@ -139,6 +139,12 @@ fn replay(plan: &Plan, faults: &[FaultReport]) -> String {
     if let Some(network) = &plan.network {
         flag("--network", network.name.clone());
     }
+    if let Some(inventory) = &plan.inventory {
+        flag("--inventory", inventory.display().to_string());
+    }
+    if let Some(bytes) = plan.tuning.segment_bytes {
+        flag("--segment-mib", (bytes >> 20).to_string());
+    }
     for fault in faults.iter().take(FAULTS_MAX) {
         flag("--fault", fault.fault.clone());
     }
