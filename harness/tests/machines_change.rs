@@ -303,6 +303,9 @@ fn changes_are_made_one_at_a_time_and_an_unfinished_one_comes_first() {
 #[test]
 fn a_cluster_is_not_taken_down_while_it_comes_up() {
     let lab = Lab::new(&["a"]);
+    let other = FolderLock::take(&lab.directory.path().join("lab.toml"), "test");
+    assert!(lab.cluster(&["up"]).complaint().contains("at work"));
+    drop(other);
     let mut up = lab.stopped_at(&["up"], "lab.state/owner");
     let refused = lab.cluster(&["down"]);
     kill_process(Pid::from_child(&up), Signal::CONT).expect("our child");

@@ -38,6 +38,7 @@ mod up;
 
 use anyhow::Context;
 use synod_process::failure::{describe, usage};
+use synod_process::folder_lock::FolderLock;
 use synod_process::interrupt::{self, unless_interrupted};
 
 use arguments::{ClusterArguments, ClusterCommand};
@@ -63,6 +64,13 @@ pub fn run(arguments: &ClusterArguments) -> anyhow::Result<()> {
             | ClusterCommand::Down { .. }
     );
     let _lock = changes_state.then(|| state.lock()).transpose()?;
+    // Until `up` has reached its hosts, there is no state to be locked.
+    let is_up_or_down = matches!(
+        arguments.command,
+        ClusterCommand::Up(_) | ClusterCommand::Down { .. }
+    );
+    let lock = || FolderLock::take(&inventory.path, "`synod cluster`");
+    let _inventory_lock = is_up_or_down.then(lock).transpose()?;
     state.expect_of(&inventory)?;
     // A cluster is taken down whatever became of its inventory.
     if !matches!(arguments.command, ClusterCommand::Down { .. })

@@ -9,12 +9,12 @@ use crate::failure::usage;
 pub struct FolderLock(Option<File>);
 
 impl FolderLock {
-    /// Fails if another `command` has the folder. Where folders can't be locked, as on NFS, nobody is kept out.
+    /// Fails if another `command` has the folder, or a file that stands for it. Where folders can't be locked, as on NFS, nobody is kept out.
     pub fn take(folder: &Path, command: &str) -> anyhow::Result<FolderLock> {
         let opened = File::open(folder).ok();
         match opened.as_ref().map(File::try_lock) {
             Some(Err(TryLockError::WouldBlock)) => Err(usage(format!(
-                "{}: another {command} is at work in this folder; wait for it, or stop it",
+                "{}: another {command} is at work with it; wait for it, or stop it",
                 folder.display()
             ))),
             Some(Ok(())) => Ok(FolderLock(opened)),
