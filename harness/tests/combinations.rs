@@ -41,6 +41,13 @@ fn a_flag_that_a_baseline_would_ignore_is_refused() {
     ] {
         expect_refused(&words(flags), "only Synod");
     }
+    for flags in [
+        "tcp --cipher aes-gcm",
+        "tls --no-fragments",
+        "tls --mtu 1400",
+    ] {
+        expect_refused(&words(&format!("--transport {flags}")), "no such setting");
+    }
 }
 
 #[test]

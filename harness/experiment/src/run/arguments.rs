@@ -228,6 +228,11 @@ impl RunArguments {
                 "--driver: only Synod over QUIC has a choice; leave out this flag, or --system and --transport",
             ));
         }
+        if let Some(flag) = self.flag_for_another_transport(transport) {
+            return Err(usage(format!(
+                "{flag}: this transport has no such setting; leave out this flag or --transport"
+            )));
+        }
         if let Some(flag) = self
             .flag_for_our_replicas()
             .filter(|_| self.system.is_external())
@@ -250,6 +255,19 @@ impl RunArguments {
             ("--no-gathering", self.no_gathering),
             ("--no-throttling", self.no_throttling),
             ("--snapshot-distance", self.snapshot_distance.is_some()),
+        ])
+    }
+
+    /// One of the given flags that TCP would ignore.
+    fn flag_for_another_transport(&self, transport: Transport) -> Option<&'static str> {
+        let is_tcp = matches!(transport, Transport::Tcp | Transport::Tls);
+        first_given(&[
+            ("--no-fragments", self.no_fragments && is_tcp),
+            ("--mtu", self.mtu.is_some() && is_tcp),
+            (
+                "--cipher",
+                self.cipher.is_some() && transport == Transport::Tcp,
+            ),
         ])
     }
 
