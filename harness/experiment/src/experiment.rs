@@ -9,6 +9,7 @@ mod log_files;
 mod mix;
 mod network;
 pub mod plan;
+pub mod ranges;
 mod subject;
 mod timers;
 pub mod validation;

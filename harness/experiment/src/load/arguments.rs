@@ -10,7 +10,7 @@ use synod_records::load_file::Load;
 use super::peak::LIMIT_MIN;
 use super::target::Target;
 use crate::experiment::{
-    CLIENTS_MAX, CONNECTIONS_DEFAULT, Experiment, MixArguments, OUTSTANDING_DEFAULT,
+    CONNECTIONS_DEFAULT, Experiment, MixArguments, OUTSTANDING_DEFAULT, ranges,
 };
 
 #[derive(Args)]
@@ -23,16 +23,16 @@ pub struct LoadArguments {
     #[arg(value_name = "TARGET")]
     pub target: Target,
     /// Closed loop: commands in flight, summed over all clients [default: 1024]
-    #[arg(long, value_name = "N", conflicts_with_all = ["rate", "find_peak"], value_parser = count::<u32>(1..=1_000_000))]
+    #[arg(long, value_name = "N", conflicts_with_all = ["rate", "find_peak"], value_parser = count::<u32>(ranges::OUTSTANDING))]
     pub outstanding: Option<u32>,
     /// Open loop: commands per second on a fixed schedule, each timed from its intended start
-    #[arg(long, value_name = "PER_S", conflicts_with = "find_peak", value_parser = count::<u64>(1..=100_000_000))]
+    #[arg(long, value_name = "PER_S", conflicts_with = "find_peak", value_parser = count::<u64>(ranges::RATE))]
     pub rate: Option<u64>,
     /// Find the highest rate of an open loop at which 99 % of the commands are answered within this time
     #[arg(long, value_name = "P99", conflicts_with = "check", value_parser = limit)]
     pub find_peak: Option<Duration>,
     /// Clients, each with a session or a connection of its own
-    #[arg(long, default_value_t = Experiment::default().clients(), value_name = "N", value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
+    #[arg(long, default_value_t = Experiment::default().clients(), value_name = "N", value_parser = count::<u32>(ranges::CLIENTS))]
     pub clients: u32,
     /// Bytes per command, with its key
     #[arg(long, default_value_t = Experiment::default().payload_bytes, value_name = "BYTES", value_parser = count::<u32>(0..=u64::from(u32::MAX)))]
@@ -40,10 +40,10 @@ pub struct LoadArguments {
     #[command(flatten)]
     pub mix: MixArguments,
     /// Length of the measured window, in seconds or as 5m [default: 10; 5 for each step of --find-peak]
-    #[arg(long, value_name = "S", value_parser = seconds::<u32>(1..=86_400))]
+    #[arg(long, value_name = "S", value_parser = seconds::<u32>(ranges::WINDOW_S))]
     pub seconds: Option<u32>,
     /// Seconds of load before the measured window [default: 2; 1 for each step of --find-peak]
-    #[arg(long, value_name = "S", value_parser = seconds::<u32>(0..=3_600))]
+    #[arg(long, value_name = "S", value_parser = seconds::<u32>(ranges::WARMUP_S))]
     pub warmup: Option<u32>,
     /// A command without a reply for this many milliseconds has failed, and its client ends
     #[arg(long, default_value_t = 15_000, value_name = "MS", value_parser = count::<u64>(1_000..=600_000))]

@@ -7,7 +7,7 @@ use synod_node::choices::{Acknowledgement, MachineChoice};
 use synod_process::numbers::{count, percent, seconds};
 use synod_records::system::{System, Transport};
 
-use crate::experiment::{CLIENTS_MAX, Experiment, LOAD_PROCESSES_MAX, MixArguments};
+use crate::experiment::{Experiment, MixArguments, ranges};
 use crate::fault::Fault;
 use crate::matrix::Matrix;
 
@@ -23,35 +23,35 @@ pub struct CompareArguments {
     #[arg(long, value_enum, value_name = "LIST", value_delimiter = ',')]
     pub transport: Vec<Transport>,
     /// How many replicas to start, each as a process of its own
-    #[arg(long, default_value_t = Experiment::default().replicas, value_name = "N", value_parser = count::<u8>(1..=15))]
+    #[arg(long, default_value_t = Experiment::default().replicas, value_name = "N", value_parser = count::<u8>(ranges::REPLICAS))]
     pub replicas: u8,
     /// Bytes per command
     #[arg(long, default_value_t = Experiment::default().payload_bytes, value_name = "BYTES", value_parser = count::<u32>(0..=u64::from(u32::MAX)))]
     pub payload: u32,
     /// Closed loops: commands in flight, summed over all clients, separated by commas [default: 1,64,1024]
-    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = count::<u32>(1..=1_000_000))]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = count::<u32>(ranges::OUTSTANDING))]
     pub outstanding: Vec<u32>,
     /// Open loops: commands per second, separated by commas
-    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = count::<u64>(1..=100_000_000))]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = count::<u64>(ranges::RATE))]
     pub rate: Vec<u64>,
     /// Client sessions; several numbers, separated by commas, are compared
-    #[arg(long, default_value = "4", value_name = "LIST", value_delimiter = ',', value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
+    #[arg(long, default_value = "4", value_name = "LIST", value_delimiter = ',', value_parser = count::<u32>(ranges::CLIENTS))]
     pub clients: Vec<u32>,
     /// Connections to each replica that the clients of Synod share over QUIC; those of other systems have their own
     /// [default: 4, or fewer for fewer clients]
-    #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
+    #[arg(long, value_name = "N", value_parser = count::<u32>(ranges::CLIENTS))]
     pub connections: Option<u32>,
     /// Processes on this machine that share the clients and their connections, for a load that one core can't make [default: 1]
-    #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(LOAD_PROCESSES_MAX)))]
+    #[arg(long, value_name = "N", value_parser = count::<u32>(ranges::LOAD_PROCESSES))]
     pub load_processes: Option<u32>,
     /// Runs of each system under each load, interleaved
-    #[arg(long, default_value_t = Matrix::default().repeat, value_name = "N", value_parser = count::<u32>(1..=1_000))]
+    #[arg(long, default_value_t = Matrix::default().repeat, value_name = "N", value_parser = count::<u32>(ranges::REPEAT))]
     pub repeat: u32,
     /// Length of the measured window of each run, in seconds or as 5m
-    #[arg(long, default_value_t = Experiment::default().seconds, value_name = "S", value_parser = seconds::<u32>(1..=86_400))]
+    #[arg(long, default_value_t = Experiment::default().seconds, value_name = "S", value_parser = seconds::<u32>(ranges::WINDOW_S))]
     pub seconds: u32,
     /// Seconds of load before the measured window
-    #[arg(long, default_value_t = Experiment::default().warmup_s, value_name = "S", value_parser = seconds::<u32>(0..=3_600))]
+    #[arg(long, default_value_t = Experiment::default().warmup_s, value_name = "S", value_parser = seconds::<u32>(ranges::WARMUP_S))]
     pub warmup: u32,
     /// What replicas apply the commands to; etcd, zookeeper and nats have their own stores
     #[arg(long, value_enum, default_value_t = Experiment::default().state_machine)]
@@ -77,10 +77,10 @@ pub struct CompareArguments {
     #[arg(long, value_name = "PERCENT", conflicts_with = "inventory", value_parser = percent(100.0))]
     pub loss: Option<f64>,
     /// The replica that leads when the load begins. Between regions, latencies depend on that [default: whichever is elected]
-    #[arg(long, value_name = "ID", value_parser = count::<u8>(1..=15))]
+    #[arg(long, value_name = "ID", value_parser = count::<u8>(ranges::REPLICAS))]
     pub leader: Option<u8>,
     /// Same as --fault 'kill leader at Ss'
-    #[arg(long, value_name = "S", value_parser = seconds::<u32>(0..=86_400))]
+    #[arg(long, value_name = "S", value_parser = seconds::<u32>(ranges::MOMENT_S))]
     pub kill_leader_after: Option<u32>,
     /// Name of the folder of this comparison [default: compare-DATE-TIME]
     #[arg(long, value_name = "NAME")]

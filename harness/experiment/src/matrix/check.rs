@@ -3,13 +3,12 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use synod_engine::ids::REPLICAS_MAX;
 use synod_process::failure::usage;
 use synod_process::progress::thousands;
 
 use super::Matrix;
+use crate::experiment::ranges;
 use crate::experiment::validation::check_inventory;
-use crate::experiment::{CLIENTS_MAX, LOAD_PROCESSES_MAX};
 
 /// Nobody waits for more; a mistyped list ends here and not after a week.
 const RUNS_MAX: usize = 4_096;
@@ -53,17 +52,16 @@ impl Matrix {
 
     /// A file has the limits of the flags.
     fn check_ranges(&self) -> anyhow::Result<()> {
-        let clients = 1..=u64::from(CLIENTS_MAX);
-        within("replicas", &self.replicas, 1..=u64::from(REPLICAS_MAX))?;
-        within("outstanding", &self.outstanding, 1..=1_000_000)?;
-        within("rates", &self.rates, 1..=100_000_000)?;
-        within("clients", &self.clients, clients.clone())?;
-        within("connections", self.connections.as_slice(), clients)?;
-        let processes = 1..=u64::from(LOAD_PROCESSES_MAX);
-        within("load_processes", self.load_processes.as_slice(), processes)?;
-        within("repeat", &[self.repeat], 1..=1_000)?;
-        within("seconds", &[self.seconds], 1..=86_400)?;
-        within("warmup_s", &[self.warmup_s], 0..=3_600)
+        within("replicas", &self.replicas, ranges::REPLICAS)?;
+        within("outstanding", &self.outstanding, ranges::OUTSTANDING)?;
+        within("rates", &self.rates, ranges::RATE)?;
+        within("clients", &self.clients, ranges::CLIENTS)?;
+        within("connections", self.connections.as_slice(), ranges::CLIENTS)?;
+        let processes = self.load_processes.as_slice();
+        within("load_processes", processes, ranges::LOAD_PROCESSES)?;
+        within("repeat", &[self.repeat], ranges::REPEAT)?;
+        within("seconds", &[self.seconds], ranges::WINDOW_S)?;
+        within("warmup_s", &[self.warmup_s], ranges::WARMUP_S)
     }
 }
 

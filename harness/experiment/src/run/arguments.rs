@@ -15,8 +15,8 @@ use synod_records::system::{Family, System, Transport};
 use synod_storage::config::SEGMENT_BYTES_MAX;
 
 use crate::experiment::{
-    CLIENTS_MAX, CONNECTIONS_DEFAULT, Experiment, LOAD_PROCESSES_MAX, MixArguments,
-    OUTSTANDING_DEFAULT, RequestedFault, Tuning, WrittenIn,
+    CONNECTIONS_DEFAULT, Experiment, MixArguments, OUTSTANDING_DEFAULT, RequestedFault, Tuning,
+    WrittenIn, ranges,
 };
 use crate::fault::Fault;
 use crate::power::Skipped;
@@ -33,32 +33,32 @@ pub struct RunArguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["data", "keep_data"])]
     pub inventory: Option<PathBuf>,
     /// How many replicas to start, each as a process of its own
-    #[arg(long, default_value_t = Experiment::default().replicas, value_name = "N", value_parser = count::<u8>(1..=15))]
+    #[arg(long, default_value_t = Experiment::default().replicas, value_name = "N", value_parser = count::<u8>(ranges::REPLICAS))]
     pub replicas: u8,
     /// Closed loop: commands in flight, summed over all clients [default: 1024]
-    #[arg(long, value_name = "N", conflicts_with = "rate", value_parser = count::<u32>(1..=1_000_000))]
+    #[arg(long, value_name = "N", conflicts_with = "rate", value_parser = count::<u32>(ranges::OUTSTANDING))]
     pub outstanding: Option<u32>,
     /// Open loop: commands per second on a fixed schedule. A command that finds no room within 100 ms is refused and
     /// counted; the run fails if the rate is not held
-    #[arg(long, value_name = "PER_S", value_parser = count::<u64>(1..=100_000_000))]
+    #[arg(long, value_name = "PER_S", value_parser = count::<u64>(ranges::RATE))]
     pub rate: Option<u64>,
     /// Overload in the middle of an open loop: 5x@3s+2s offers five times the rate for 2 s, from second 3 of the measured
     /// window on. The rate need not be held then
     #[arg(long, value_name = "Fx@S+S", requires = "rate")]
     pub surge: Option<Surge>,
     /// Client sessions
-    #[arg(long, default_value_t = Experiment::default().clients(), value_name = "N", value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
+    #[arg(long, default_value_t = Experiment::default().clients(), value_name = "N", value_parser = count::<u32>(ranges::CLIENTS))]
     pub clients: u32,
     /// Connections to each replica that the clients share, as in a service with many users. With as many as there are clients,
     /// each has its own, as if all were processes of their own [default: 4, or fewer for fewer clients]
-    #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(CLIENTS_MAX)))]
+    #[arg(long, value_name = "N", value_parser = count::<u32>(ranges::CLIENTS))]
     pub connections: Option<u32>,
     /// Processes on this machine that share the clients and their connections, for a load that one core can't make [default: 1]
-    #[arg(long, value_name = "N", value_parser = count::<u32>(1..=u64::from(LOAD_PROCESSES_MAX)))]
+    #[arg(long, value_name = "N", value_parser = count::<u32>(ranges::LOAD_PROCESSES))]
     pub load_processes: Option<u32>,
     /// Closed loop: adds a client with this many commands in flight, whose latency is not counted. The throughput includes it,
     /// and the latency shows what it does to the others
-    #[arg(long, value_name = "N", conflicts_with = "rate", value_parser = count::<u32>(1..=1_000_000))]
+    #[arg(long, value_name = "N", conflicts_with = "rate", value_parser = count::<u32>(ranges::OUTSTANDING))]
     pub greedy: Option<u32>,
     /// Bytes per command: 16 to 1048576 for log, 40 to 262144 for kv; each carries a stamp
     #[arg(long, default_value_t = Experiment::default().payload_bytes, value_name = "BYTES", value_parser = count::<u32>(0..=u64::from(u32::MAX)))]
@@ -66,10 +66,10 @@ pub struct RunArguments {
     #[command(flatten)]
     pub mix: MixArguments,
     /// Length of the measured window, in seconds or as 5m
-    #[arg(long, default_value_t = Experiment::default().seconds, value_name = "S", value_parser = seconds::<u32>(1..=86_400))]
+    #[arg(long, default_value_t = Experiment::default().seconds, value_name = "S", value_parser = seconds::<u32>(ranges::WINDOW_S))]
     pub seconds: u32,
     /// Seconds of load before the measured window
-    #[arg(long, default_value_t = Experiment::default().warmup_s, value_name = "S", value_parser = seconds::<u32>(0..=3_600))]
+    #[arg(long, default_value_t = Experiment::default().warmup_s, value_name = "S", value_parser = seconds::<u32>(ranges::WARMUP_S))]
     pub warmup: u32,
     /// What the replicas apply the commands to
     #[arg(long, value_enum, default_value_t = Experiment::default().state_machine)]
@@ -98,13 +98,13 @@ pub struct RunArguments {
     #[arg(long, value_name = "PERCENT", conflicts_with = "inventory", value_parser = percent(100.0))]
     pub loss: Option<f64>,
     /// The replica that leads when the load begins. Between regions, latencies depend on that [default: whichever is elected]
-    #[arg(long, value_name = "ID", value_parser = count::<u8>(1..=15))]
+    #[arg(long, value_name = "ID", value_parser = count::<u8>(ranges::REPLICAS))]
     pub leader: Option<u8>,
     /// Same as --fault 'kill leader at Ss': SIGKILL, and a restart one second later
-    #[arg(long, value_name = "S", conflicts_with = "crash_all_after", value_parser = seconds::<u32>(0..=86_400))]
+    #[arg(long, value_name = "S", conflicts_with = "crash_all_after", value_parser = seconds::<u32>(ranges::MOMENT_S))]
     pub kill_leader_after: Option<u32>,
     /// Same as --fault 'kill all at Ss': SIGKILL to all replicas at once, and a restart
-    #[arg(long, value_name = "S", value_parser = seconds::<u32>(0..=86_400))]
+    #[arg(long, value_name = "S", value_parser = seconds::<u32>(ranges::MOMENT_S))]
     pub crash_all_after: Option<u32>,
     /// When a command counts as acknowledged
     #[arg(long, value_enum, default_value_t = Experiment::default().durability)]
