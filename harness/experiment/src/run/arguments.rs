@@ -200,47 +200,46 @@ impl RunArguments {
                 counted(u64::from(clients), "client")
             )));
         }
-        if let Some(flag) = self
-            .flag_for_our_protocol()
-            .filter(|_| self.system != System::Synod)
-        {
-            return Err(usage(format!(
-                "{flag}: only Synod's protocol has this rule; leave out this flag or --system"
-            )));
-        }
-        if (self.no_gso || self.no_gro) && self.driver == Some(DriverChoice::Quinn) {
-            let why = "--driver quinn uses all offloads that the kernel has";
-            return Err(usage(format!(
-                "{why}; leave out this flag, or --no-gso and --no-gro"
-            )));
-        }
         let transport = self.transport.unwrap_or(Transport::Quic);
-        if (self.no_gso || self.no_gro) && self.system.family(transport) == Family::Baseline {
-            return Err(usage(
-                "--no-gso and --no-gro: only Synod over QUIC can do without offloads; leave out these flags, or --system and --transport",
-            ));
-        }
-        let is_ours = self
-            .driver
-            .is_some_and(|driver| driver != DriverChoice::Quinn);
-        if is_ours && self.system.family(transport) == Family::Baseline {
-            return Err(usage(
-                "--driver: only Synod over QUIC has a choice; leave out this flag, or --system and --transport",
-            ));
-        }
-        if let Some(flag) = self.flag_for_another_transport(transport) {
-            return Err(usage(format!(
-                "{flag}: this transport has no such setting; leave out this flag or --transport"
-            )));
-        }
-        if let Some(flag) = self
-            .flag_for_our_replicas()
-            .filter(|_| self.system.is_external())
-        {
-            return Err(usage(format!(
-                "{flag}: {} has a network and a log of its own; leave out this flag or --system",
-                self.system.name()
-            )));
+        let external = format!("{} has a network and a log of its own", self.system.name());
+        let offload = first_given(&[("--no-gso", self.no_gso), ("--no-gro", self.no_gro)]);
+        let is_quinn = self.driver == Some(DriverChoice::Quinn);
+        let driver = first_given(&[("--driver", self.driver.is_some() && !is_quinn)]);
+        let is_baseline = self.system.family(transport) == Family::Baseline;
+        // A flag that would be ignored, the reason, and the flags that give the reason.
+        let refusals = [
+            (
+                (self.flag_for_our_protocol()).filter(|_| self.system != System::Synod),
+                "only Synod's protocol has this rule",
+                "--system",
+            ),
+            (
+                offload.filter(|_| is_quinn),
+                "--driver quinn uses all offloads that the kernel has",
+                "--driver",
+            ),
+            (
+                offload.or(driver).filter(|_| is_baseline),
+                "only Synod over QUIC has this choice",
+                "--system and --transport",
+            ),
+            (
+                self.flag_for_another_transport(transport),
+                "this transport has no such setting",
+                "--transport",
+            ),
+            (
+                (self.flag_for_our_replicas()).filter(|_| self.system.is_external()),
+                &external,
+                "--system",
+            ),
+        ];
+        for (flag, why, others) in refusals {
+            if let Some(flag) = flag {
+                return Err(usage(format!(
+                    "{flag}: {why}; leave out this flag, or {others}"
+                )));
+            }
         }
         Ok(())
     }
