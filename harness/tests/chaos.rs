@@ -140,6 +140,11 @@ fn who_stays_away_beyond_the_trim_floor_comes_back_by_a_snapshot() {
     let result = finished.json();
     assert_eq!(result["ok"], true);
     assert!(result["occurred"]["outdate"].as_u64() >= Some(1));
+    // The logs were trimmed, so the snapshot has to account for the earlier commands, reads among them.
+    let counted = |key: &str| result["verification"][key].as_u64().expect("a number");
+    assert!(counted("commands_vouched") > 0);
+    let found = counted("commands_vouched") + counted("commands_executed");
+    assert!(Some(found) >= result["acknowledged"].as_u64(), "{result}");
     for key in ["lost", "duplicated", "disordered", "diverged"] {
         assert_eq!(result[key], 0, "{key}: {}", finished.stderr);
     }

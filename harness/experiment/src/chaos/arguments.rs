@@ -68,7 +68,8 @@ Examples:\n\
 \x20 synod chaos --check results/x/history.jsonl  check a recorded history once more\n\
 \n\
 The replicas are real processes on a real disk, each on a host of its own in a network (see `synod network --help`). Every\n\
-operation of the clients is recorded: the history must be linearizable, and according to the disks of\n\
-the replicas no acknowledged command may be lost and none executed twice. The folder of the run holds result.json,\n\
+operation of the clients is recorded: the history must be linearizable, and the disks of the replicas must account for\n\
+every acknowledged command. Logs are trimmed often here, so only the last commands are replayed; the others are compared\n\
+with what a snapshot has counted for each session. The folder of the run holds result.json,\n\
 history.jsonl, timeline.csv (a row per 100 ms, with the faults) and the logs of the replicas.\n\
 Exit codes: 0 all is well and every fault occurred, 1 a check or the run failed, 2 wrong usage.";

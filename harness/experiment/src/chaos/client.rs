@@ -57,7 +57,7 @@ pub struct ClientTotals {
 struct Session {
     client: Client,
     process: u64,
-    /// Stamped commands: how many were submitted, and how many of them answered.
+    /// How many commands were submitted, and how many of them answered. A stamp has the number of its command.
     submitted: u64,
     answered: u64,
 }
@@ -120,6 +120,7 @@ impl LoadClient {
 
     /// Uses a session until an outcome is unknown or the load is over.
     async fn use_up(&mut self, mut session: Session) -> anyhow::Result<()> {
+        let id = session.client.session();
         while !self.shared.over() {
             sleep(Duration::from_micros(self.random.below(2 * PAUSE_US))).await;
             let (key, action) = self.draw(&mut session);
@@ -133,12 +134,11 @@ impl LoadClient {
             tag: session.process,
             submitted: session.submitted,
             acknowledged: session.answered,
-            // Reads and deletions are numbered as well, and carry no stamp.
-            session: None,
+            session: id.map(|id| id.0),
             ..ClientAccount::default()
         });
         add(&mut self.end.counters, session.client.counters());
-        session.client.close().await;
+        // The session stays open, so that the snapshots at the end tell how many of its commands were executed.
         Ok(())
     }
 
@@ -151,8 +151,8 @@ impl LoadClient {
         let age = self.shared.now_ms() / KEYS_LAST_MS;
         let key = format!("k{group}.{age}.{key}");
         let kind = self.random.below(100);
-        let mut next_value = || {
-            session.submitted += 1;
+        session.submitted += 1;
+        let next_value = || {
             let stamp = Stamp {
                 process: session.process,
                 number: session.submitted,
