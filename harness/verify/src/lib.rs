@@ -23,7 +23,8 @@
 //!   was lost before the snapshot and still counted by the session table of every replica would go unnoticed; a run
 //!   in which one log remains whole, and the simulator at any length, would show it.
 //! - *not checked* are the values in a snapshot, but for the hash and for what later replies depend on. Nor is the state of a
-//!   replica that stopped before the replay begins.
+//!   replica that stopped before the replay begins, nor a session that was closed or evicted before: its commands count as
+//!   vouched for. So loads close no session before they end.
 //!
 //! Absent: the engine. Nothing of it is used but its formats, so that a mistake there is not repeated here. Begin with
 //! [`check`].

@@ -177,6 +177,7 @@ impl Stamps {
         for client in clients {
             let ClientAccount {
                 tag,
+                submitted,
                 acknowledged,
                 ref answers,
                 ..
@@ -200,6 +201,12 @@ impl Stamps {
                 continue;
             }
             verdict.vouched += client.vouched;
+            if client.vouched > submitted {
+                verdict.disordered += client.vouched - submitted;
+                verdict.finding(|| {
+                    format!("client {tag:x}: a snapshot counts more than the {submitted} commands that were submitted")
+                });
+            }
             let skipped = client.skipped.range(..=acknowledged).count() as u64;
             let lost = skipped + acknowledged.saturating_sub(client.highest);
             if lost > 0 {
@@ -343,5 +350,14 @@ mod tests {
             (0, 0, 1)
         );
         assert_eq!(check(3, &[1, 2, 3, 11]).disordered, 1);
+    }
+
+    #[test]
+    fn a_snapshot_counts_what_was_acknowledged_and_no_more_than_was_submitted() {
+        let found = [7, 8, 10, 12].map(|last| {
+            let verdict = check_from(&[(3, last)], Some(3), 8, &[]);
+            (verdict.lost, verdict.disordered)
+        });
+        assert_eq!(found, [(1, 0), (0, 0), (0, 0), (0, 2)]);
     }
 }
