@@ -183,10 +183,12 @@ fn disks_whose_power_fails_can_stand_still_as_well() {
         "16",
         "--seed",
         "3",
+        "--json",
         "--out",
         out.path().to_str().expect("utf-8"),
     ]);
     assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    assert!(finished.json()["verification"]["power_cuts"].as_u64() > Some(0));
     assert!(!is_mounted(out.path()));
 }
 

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use synod_process::progress::{counted, thousands};
 use synod_process::table::Rows;
 
+use crate::fault_report::FaultReport;
 use crate::verdict::Verdict;
 
 /// Slots 1 to `slots` in two parts: those from `from_slot` on were replayed, and a snapshot vouches for those before.
@@ -82,8 +83,9 @@ impl Verification {
         }
     }
 
-    /// Of what was found on the disks, in so many seconds.
-    pub fn of(verdict: Verdict, seconds: f64) -> Verification {
+    /// Of what was found on the disks, in so many seconds, after these faults.
+    pub fn of(verdict: Verdict, seconds: f64, faults: &[FaultReport]) -> Verification {
+        let power_cuts = faults.iter().filter(|fault| !fault.disks.is_empty());
         Verification {
             slots: verdict.slots,
             from_slot: verdict.from_slot,
@@ -96,7 +98,7 @@ impl Verification {
             slots_gone: verdict.gone,
             snapshots: verdict.snapshots,
             seconds,
-            power_cuts: 0,
+            power_cuts: power_cuts.count(),
             findings: verdict.findings,
         }
     }

@@ -69,8 +69,7 @@ impl Outcome {
         let commands = load.acknowledged as f64;
         let syncs_of_one = syncs as f64 / f64::from(plan.replicas);
         let verdict = &conclusion.verdict;
-        let power_cuts = faults.iter().filter(|fault| !fault.disks.is_empty());
-        let power_cuts = power_cuts.count();
+        let verification = Verification::of(verdict.clone(), conclusion.verify_seconds, &faults);
         let broken = !verdict.is_clean();
         let result = RunResult {
             experiment: Word::of(Experiment::Run),
@@ -123,10 +122,7 @@ impl Outcome {
             network: Some(plan.network_label()),
             link_report: links,
             minutes,
-            verification: load.incomplete.is_none().then(|| Verification {
-                power_cuts,
-                ..Verification::of(conclusion.verdict, conclusion.verify_seconds)
-            }),
+            verification: load.incomplete.is_none().then_some(verification),
             machine,
             command_line: plan.command_line.clone(),
             replica_counters: window.counters,
