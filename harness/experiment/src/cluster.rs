@@ -28,7 +28,7 @@ use anyhow::Context;
 use rustix::process::Signal;
 use synod_cluster::agent::protocol::Stopped;
 use synod_cluster::fleet::{all, each};
-use synod_engine::ids::ReplicaId;
+use synod_engine::ids::{ReplicaId, ReplicaSet};
 use synod_network::host::Host;
 use synod_network::hosts::Hosts as NetworkHosts;
 use synod_node::client_file::client_config;
@@ -80,6 +80,8 @@ pub struct Cluster<'a> {
     members: BTreeMap<ReplicaId, Running>,
     /// Members whose disks take nothing.
     frozen: RefCell<BTreeSet<ReplicaId>>,
+    /// Members in whose present WALs a fault has made a record unreadable.
+    pub damaged: ReplicaSet,
     pub up: Up,
     pub observer: Observer,
     /// How the log is written, as far as the system tells.
@@ -121,6 +123,7 @@ impl<'a> Cluster<'a> {
             site,
             members: BTreeMap::new(),
             frozen: RefCell::default(),
+            damaged: ReplicaSet::EMPTY,
             up: Up::default(),
             backend: "its own".into(),
         };

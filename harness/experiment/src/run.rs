@@ -119,7 +119,7 @@ async fn measure(
     } = Window::measure(cluster, links, progress).await?;
     find_outages(cluster.plan, cluster.layout, &load, &mut faults)?;
     let concluded = match load.incomplete {
-        None => cluster.conclude(&load, &faults, progress).await,
+        None => cluster.conclude(&load, progress).await,
         Some(_) => Ok(Conclusion::unchecked(load.read_back)),
     };
     // The run fails, but what it has measured is kept.

@@ -24,7 +24,7 @@
 //!   in which one log remains whole, and the simulator at any length, would show it.
 //! - *not checked* are the values in a snapshot, but for the hash and for what later replies depend on. Nor is the state of a
 //!   replica that stopped before the replay begins, nor a session that was closed or evicted before: its commands count as
-//!   vouched for. So loads close no session before they end.
+//!   vouched for.
 //!
 //! Absent: the engine. Nothing of it is used but its formats, so that a mistake there is not repeated here. Begin with
 //! [`check`].
@@ -73,7 +73,8 @@ pub struct Evidence {
     /// How many disks must have a slot before it counts as chosen.
     pub quorum: usize,
     pub replicas: Vec<ReplicaEvidence>,
-    /// The replicas whose WALs were damaged on purpose. Their holes are no findings, as long as they were repaired.
+    /// The replicas whose WALs were damaged on purpose. Their holes are no error, but a slot that was not repaired is no
+    /// copy for the quorum, and counts as lacking.
     pub damaged: ReplicaSet,
     /// What each client submitted, and which replies it had.
     pub clients: Vec<ClientAccount>,
@@ -201,11 +202,11 @@ fn read_each(evidence: &Evidence) -> anyhow::Result<Vec<(Slots, Vec<Kept>)>> {
 fn read_disk(evidence: &Evidence, replica: &ReplicaEvidence) -> anyhow::Result<(Slots, Vec<Kept>)> {
     let (id, directory) = (replica.replica, &replica.directory);
     let holes = evidence.damaged.contains(id);
-    let kept = snapshots::read(evidence.machine, id, directory, holes)?;
+    let kept = snapshots::read(evidence.machine, id, directory)?;
     let covered = kept.last().map_or(Slot::ZERO, |newest| newest.slot);
     let slots = Slots::read(id, directory, evidence.commit_index, holes, covered)?;
     anyhow::ensure!(
-        holes || slots.floor <= covered.next(),
+        slots.floor <= covered.next(),
         "it has trimmed the slots below {}, and has no snapshot that stands for them",
         slots.floor.0
     );

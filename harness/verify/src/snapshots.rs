@@ -40,7 +40,7 @@ impl Start {
     /// The state in the snapshot of `slot` in a data directory.
     pub fn read(machine: MachineChoice, directory: &Path, slot: Slot) -> anyhow::Result<Start> {
         let mut found = None;
-        each(machine, directory, true, &mut |start| {
+        each(machine, directory, &mut |start| {
             if start.slot == slot {
                 found = Some(start);
             }
@@ -49,16 +49,14 @@ impl Start {
     }
 }
 
-/// Every snapshot of a replica, oldest first. With `damage` one that can't be used is no error: it was damaged on
-/// purpose, and no start would use it.
+/// Every snapshot of a replica, oldest first. One that can't be used is an error.
 pub fn read(
     machine: MachineChoice,
     replica: ReplicaId,
     directory: &Path,
-    damage: bool,
 ) -> anyhow::Result<Vec<Kept>> {
     let mut kept = Vec::new();
-    each(machine, directory, damage, &mut |start| {
+    each(machine, directory, &mut |start| {
         kept.push(Kept {
             replica,
             slot: start.slot,
@@ -73,11 +71,10 @@ pub fn read(
 fn each(
     machine: MachineChoice,
     directory: &Path,
-    damage: bool,
     take: &mut dyn FnMut(Start),
 ) -> anyhow::Result<()> {
     let (files, refused) = synod_storage::scan_snapshots(directory)?;
-    if let Some((_, refused)) = refused.first().filter(|_| !damage) {
+    if let Some((_, refused)) = refused.first() {
         anyhow::bail!("{refused}");
     }
     for file in files {
@@ -89,9 +86,6 @@ fn each(
             Ok(()) => Ok(()),
             Err(error) => Err(anyhow::Error::from(error.of_file()?)),
         };
-        if damage && whole.is_err() {
-            continue;
-        }
         let content = whole
             .and(content)
             .with_context(|| format!("restoring the snapshot of slot {}", slot.0))?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use synod_engine::ids::ReplicaSet;
 use synod_node::client_file::client_config;
 use synod_process::progress::{Progress, counted};
 use synod_transport::Client;
@@ -38,6 +39,8 @@ pub struct Context<'a> {
 pub struct Settled {
     pub backend: String,
     pub standings: Standings,
+    /// See [`Cluster::damaged`].
+    pub damaged: ReplicaSet,
     pub clients: Vec<ClientTotals>,
     /// Replicas that did not recover, or did not stop cleanly.
     pub complaints: Vec<String>,
@@ -75,6 +78,7 @@ impl Context<'_> {
         Ok(Settled {
             backend: cluster.backend.clone(),
             standings,
+            damaged: cluster.damaged,
             clients,
             complaints,
         })

@@ -43,7 +43,13 @@ impl Context<'_> {
         std::fs::write(&path, csv).with_context(|| format!("{}: not written", path.display()))?;
         let settled = settled?;
         let clients = accounts(&settled.clients);
-        let evidence = evidence(&chaos.plan, layout, &settled.standings, &faults, clients);
+        let evidence = evidence(
+            &chaos.plan,
+            layout,
+            &settled.standings,
+            settled.damaged,
+            clients,
+        );
         let (verdict, verify_seconds) = check(evidence, progress).await?;
         let keys: BTreeSet<&[u8]> = history.iter().map(|it| &it.key[..]).collect();
         let (operations, keys) = (history.len() as u64, keys.len() as u64);

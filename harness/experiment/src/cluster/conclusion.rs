@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context;
-use synod_engine::ids::{ReplicaId, ReplicaSet, Slot};
+use synod_engine::ids::{ReplicaSet, Slot};
 use synod_process::progress::{Progress, counted, thousands};
-use synod_records::fault_report::FaultReport;
 use synod_records::full_disk::FullDisk;
 use synod_records::load_result::{LoadResult, ReadBack};
 use synod_records::verdict::{ClientAccount, Verdict};
@@ -16,7 +15,6 @@ use super::Cluster;
 use super::software::Software;
 use super::standing::{Standings, full_disks};
 use crate::experiment::Plan;
-use crate::fault::Verb;
 use crate::layout::Layout;
 
 /// What is known of a system when it is stopped.
@@ -49,7 +47,6 @@ impl Cluster<'_> {
     pub async fn conclude(
         &mut self,
         load: &LoadResult,
-        faults: &[FaultReport],
         progress: &Arc<Progress>,
     ) -> anyhow::Result<Conclusion> {
         if let Software::Servers(_) = self.software {
@@ -69,7 +66,7 @@ impl Cluster<'_> {
         let complaints = self.stop().await?;
         self.fetch(progress).await?;
         let clients = load.accounts.clone();
-        let evidence = evidence(self.plan, self.layout, &standings, faults, clients);
+        let evidence = evidence(self.plan, self.layout, &standings, self.damaged, clients);
         let (verdict, verify_seconds) = check(evidence, progress).await?;
         progress.step(&format!(
             "checked {} commands from slot {} on in {verify_seconds:.1} s",
@@ -115,7 +112,7 @@ pub fn evidence(
     plan: &Plan,
     layout: &Layout,
     standings: &Standings,
-    faults: &[FaultReport],
+    damaged: ReplicaSet,
     clients: Vec<ClientAccount>,
 ) -> Evidence {
     let applied = standings.values().map(|standing| standing.applied);
@@ -130,19 +127,9 @@ pub fn evidence(
         commit_index: applied.max().unwrap_or_default(),
         quorum: layout.addresses.len() / 2 + 1,
         replicas: replicas.collect(),
-        damaged: damaged(faults),
+        damaged,
         clients,
     }
-}
-
-/// The replicas in whose WALs these faults have made records unreadable.
-fn damaged(faults: &[FaultReport]) -> ReplicaSet {
-    let is_damage = |fault: &&FaultReport| fault.kind.starts_with(Verb::Corrupt.name());
-    let hit = faults
-        .iter()
-        .filter(is_damage)
-        .flat_map(|fault| &fault.replicas);
-    hit.copied().map(ReplicaId).collect()
 }
 
 /// On a thread of its own, so that a signal still ends the run. Returns how many seconds it took as well.
@@ -173,16 +160,5 @@ mod tests {
             repeated: 0,
         };
         assert_eq!(Conclusion::unchecked(Some(read_back)).verdict.lost, 2);
-    }
-
-    #[test]
-    fn damage_excuses_only_the_replicas_that_it_has_hit() {
-        let faults = serde_json::json!([
-            { "kind": "corrupt", "replicas": [1], "began_at_ms": 0 },
-            { "kind": "corrupt-leader", "replicas": [2], "began_at_ms": 1 },
-            { "kind": "kill", "replicas": [3], "began_at_ms": 2 },
-        ]);
-        let faults: Vec<FaultReport> = serde_json::from_value(faults).unwrap();
-        assert_eq!(damaged(&faults), ReplicaSet::first(2));
     }
 }

@@ -80,7 +80,11 @@ pub async fn begin(
         Verb::Corrupt => {
             cluster.terminate(id).await?;
             let data = cluster.layout.replica_data(id);
-            DataFault::Corrupted(damage::flip(&data, random.next_u64())?)
+            let flipped = damage::flip(&data, random.next_u64())?;
+            if flipped.is_some() {
+                cluster.damaged.insert(id);
+            }
+            DataFault::Corrupted(flipped)
         }
         Verb::Remove => {
             cluster.remove_member(id).await?;
@@ -237,7 +241,8 @@ async fn refuse(cluster: &mut Cluster<'_>, id: ReplicaId) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn empty(cluster: &Cluster<'_>, id: ReplicaId) -> anyhow::Result<()> {
+fn empty(cluster: &mut Cluster<'_>, id: ReplicaId) -> anyhow::Result<()> {
+    cluster.damaged.remove(id);
     let data = cluster.layout.replica_data(id);
     damage::empty(&data, &cluster.layout.lost_data(id))
         .with_context(|| format!("{} cannot be emptied", data.display()))

@@ -55,6 +55,14 @@ pub fn write_snapshot<M: StateMachine>(directory: &Path, replica: u8, state: &mu
 }
 
 fn verdict(disks: Vec<Disk>, acknowledged: u64) -> anyhow::Result<Verdict> {
+    verdict_after(ReplicaSet::EMPTY, disks, acknowledged)
+}
+
+fn verdict_after(
+    damaged: ReplicaSet,
+    disks: Vec<Disk>,
+    acknowledged: u64,
+) -> anyhow::Result<Verdict> {
     let directory = tempfile::tempdir().unwrap();
     let quorum = disks.len() / 2 + 1;
     let mut replicas = Vec::new();
@@ -76,7 +84,7 @@ fn verdict(disks: Vec<Disk>, acknowledged: u64) -> anyhow::Result<Verdict> {
         commit_index: Slot(4),
         quorum,
         replicas,
-        damaged: ReplicaSet::EMPTY,
+        damaged,
         clients: vec![ClientAccount {
             tag: 7,
             submitted: 8,
@@ -175,6 +183,17 @@ fn each_replica_needs_a_snapshot_that_stands_for_what_it_has_trimmed() {
     let error = verdict(vec![trimmed(), disk], 6).unwrap_err();
     assert!(
         format!("{error:#}").contains("replica 2: it has trimmed the slots below 3"),
+        "{error:#}"
+    );
+}
+
+#[test]
+fn damage_to_a_log_does_not_excuse_a_missing_snapshot() {
+    let mut disk = trimmed();
+    disk.snapshots.clear();
+    let error = verdict_after(ReplicaSet::first(2), vec![trimmed(), disk], 6).unwrap_err();
+    assert!(
+        format!("{error:#}").contains("has no snapshot"),
         "{error:#}"
     );
 }
