@@ -277,6 +277,11 @@ impl Fault {
         self.verb() == Some(Verb::PowerCut)
     }
 
+    /// See [`Verb::costs_data`].
+    pub fn costs_data(&self) -> bool {
+        self.verb().is_some_and(Verb::costs_data)
+    }
+
     /// Whether the processes of several replicas end at once, with what they had only in memory.
     pub fn ends_several(&self) -> bool {
         match &self.action {

@@ -27,7 +27,6 @@ use crate::cluster::observer::Observer;
 use crate::cluster::{Cluster, Up};
 use crate::fault::{Fault, Lane, Who};
 use crate::links::Links;
-pub use data::converged;
 use network::NetworkLane;
 use replicas::ReplicaLane;
 

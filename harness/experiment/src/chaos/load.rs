@@ -19,7 +19,7 @@ use super::shared::Shared;
 use super::status_flood;
 use crate::cluster::Cluster;
 use crate::cluster::standing::Standings;
-use crate::injection::{Chaos, Injector, converged};
+use crate::injection::{Chaos, Injector};
 use crate::layout::Layout;
 use crate::links::Links;
 
@@ -68,12 +68,10 @@ impl Context<'_> {
         self.shared.begin(leader);
         let clients = self.load(cluster, links).await?;
         progress.step("the load has ended; waiting until all replicas have applied the same slots");
-        let all_vote = converged(cluster).await?;
+        let without_vote = cluster.expect_votes().await?;
         let standings = cluster.settle().await?;
         let mut complaints = cluster.stop().await?;
-        if !all_vote {
-            complaints.push("a replica has not caught up, or has not got its vote back".into());
-        }
+        complaints.extend(without_vote);
         cluster.fetch(progress).await?;
         Ok(Settled {
             backend: cluster.backend.clone(),

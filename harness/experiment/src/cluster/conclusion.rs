@@ -15,13 +15,14 @@ use super::Cluster;
 use super::software::Software;
 use super::standing::{Standings, full_disks};
 use crate::experiment::Plan;
+use crate::fault::Fault;
 use crate::layout::Layout;
 
 /// What is known of a system when it is stopped.
 pub struct Conclusion {
     pub verdict: Verdict,
     pub verify_seconds: f64,
-    /// Replicas that did not stop cleanly.
+    /// Replicas that did not recover, or did not stop cleanly.
     pub complaints: Vec<String>,
     /// Why replicas fell behind or stood still, if that was it.
     pub full_disks: Vec<FullDisk>,
@@ -61,9 +62,14 @@ impl Cluster<'_> {
             });
         }
         progress.step("the load has ended; waiting until all replicas have applied the same slots");
+        let without_vote = match self.plan.faults.iter().any(Fault::costs_data) {
+            true => self.expect_votes().await?,
+            false => None,
+        };
         let standings = self.settle().await?;
         let full_disks = full_disks(&standings, &self.data());
-        let complaints = self.stop().await?;
+        let mut complaints = self.stop().await?;
+        complaints.extend(without_vote);
         self.fetch(progress).await?;
         let clients = load.accounts.clone();
         let evidence = evidence(self.plan, self.layout, &standings, self.damaged, clients);

@@ -19,6 +19,10 @@ use super::{Cluster, full_disk};
 const LEADER_MAX: Duration = Duration::from_secs(15);
 /// All replicas reach the same commit index within this time after a load.
 const SETTLE_MAX: Duration = Duration::from_secs(30);
+/// What one replica lost is there again within this time, unless the network is in the way.
+const CONVERGE_MAX: Duration = Duration::from_secs(20);
+/// The load goes on meanwhile, so the replicas are asked more rarely.
+const CONVERGE_POLL: Duration = Duration::from_millis(100);
 /// The files of the logs are ready within this time, or the load begins without them.
 const SEGMENTS_MAX: Duration = Duration::from_secs(60);
 /// A disk that has just taken all those files stalls for a moment longer. A warm-up covers that, if there is one.
@@ -157,6 +161,36 @@ impl Cluster<'_> {
             );
             tokio::time::sleep(POLL).await;
         }
+    }
+
+    /// Waits until every replica has applied what any of them had when this was asked, and has a vote: if a second one lost its
+    /// disk before the first was readmitted, nobody could ever lead again, which is no fault of the cluster. Returns
+    /// whether they got there in time.
+    pub async fn converge(&mut self) -> anyhow::Result<bool> {
+        let since = Instant::now();
+        let mut goal = Slot::ZERO;
+        while since.elapsed() < CONVERGE_MAX {
+            self.check().await?;
+            if let Ok(statuses) = self.observer.statuses(&self.ids()).await {
+                if goal == Slot::ZERO {
+                    let commit_indices = statuses.values().map(|status| status.commit_index);
+                    goal = commit_indices.max().unwrap_or_default();
+                }
+                let votes = |status: &Status| status.metrics.get(metrics::VOTING) == Some(1);
+                let mut each = statuses.values();
+                if each.all(|status| status.applied >= goal && votes(status)) {
+                    return Ok(true);
+                }
+            }
+            tokio::time::sleep(CONVERGE_POLL).await;
+        }
+        Ok(false)
+    }
+
+    /// After faults: waits for [`Cluster::converge`], and returns a complaint if that is in vain.
+    pub async fn expect_votes(&mut self) -> anyhow::Result<Option<String>> {
+        let complaint = "a replica has not caught up, or has not got its vote back";
+        Ok((!self.converge().await?).then(|| complaint.to_owned()))
     }
 }
 

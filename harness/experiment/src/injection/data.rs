@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
-use synod_engine::ids::{ReplicaId, Slot};
+use synod_engine::ids::ReplicaId;
 use synod_engine::wire::client::VoterRequest;
 use synod_node::metrics::{self, Metric};
 use synod_process::failure::{EXIT_USAGE, EXIT_WAL_FAILED};
@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Effect, POLL, WATCH, damage};
 use crate::cluster::Cluster;
-use crate::cluster::counters::Status;
 use crate::fault::Verb;
 use crate::process::describe;
 
@@ -23,8 +22,6 @@ const FULL_MAX: Duration = Duration::from_secs(5);
 const FULL_BYTES: u64 = 512 * 1_024;
 /// A replica stays away no longer than this. Cut off from each other, the others trim nothing.
 const AWAY_MAX: Duration = Duration::from_secs(15);
-/// What one replica lost is there again within this time, unless the network is in the way.
-const CONVERGE_MAX: Duration = Duration::from_secs(20);
 /// A corruption waits this long for records that are needed.
 const OUTRUN_MAX: Duration = Duration::from_secs(1);
 /// Peers that can be reached know within this time that a replica is not new.
@@ -52,7 +49,7 @@ pub async fn prepare(
     verb: Verb,
     id: ReplicaId,
 ) -> anyhow::Result<Option<&'static str>> {
-    if verb != Verb::FillDisk && !converged(cluster).await? {
+    if verb != Verb::FillDisk && !cluster.converge().await? {
         return Ok(Some(
             "the replicas never held the same state, each with its vote",
         ));
@@ -117,7 +114,7 @@ pub async fn end(
         }
         DataFault::Corrupted(flipped) => {
             cluster.restart(&[id]).await?;
-            let repaired = converged(cluster).await?;
+            let repaired = cluster.converge().await?;
             Ok(match flipped {
                 Some(place) => Effect::new(repaired, format!("{place}; {}", caught_up(repaired))),
                 None => Effect::new(false, "its WAL was too short"),
@@ -126,14 +123,14 @@ pub async fn end(
         DataFault::Outdated(since) => return_outdated(cluster, id, since).await,
         DataFault::Wiped => {
             cluster.start_with(id, &["--readmit"]).await?;
-            let back = converged(cluster).await?;
+            let back = cluster.converge().await?;
             let evidence = format!("its data was removed; {}", caught_up(back));
             Ok(Effect::new(back, evidence))
         }
         DataFault::Removed => {
             cluster.start_with(id, &["--readmit"]).await?;
             cluster.change_members(VoterRequest::Add(id)).await?;
-            let back = converged(cluster).await?;
+            let back = cluster.converge().await?;
             let evidence = format!("removed, and added again; {}", caught_up(back));
             Ok(Effect::new(back, evidence))
         }
@@ -141,7 +138,7 @@ pub async fn end(
             refuse(cluster, id).await?;
             empty(cluster, id)?;
             cluster.start_with(id, &["--readmit"]).await?;
-            let back = converged(cluster).await?;
+            let back = cluster.converge().await?;
             let refused = format!("refused with exit code {EXIT_USAGE}, then readmitted");
             Ok(Effect::new(back, format!("{refused}; {}", caught_up(back))))
         }
@@ -204,7 +201,7 @@ async fn return_outdated(
     }
     let away_ms = since.elapsed().as_millis();
     cluster.restart(&[id]).await?;
-    let back = converged(cluster).await?;
+    let back = cluster.converge().await?;
     let installed = counter_of(cluster, id, metrics::SNAPSHOTS_INSTALLED).await;
     let how = match (beyond, installed) {
         (false, _) => "the others still had what it lacked",
@@ -271,27 +268,4 @@ pub async fn counter_of(cluster: &Cluster<'_>, id: ReplicaId, metric: &Metric) -
         .get(&id)
         .and_then(|status| status.metrics.get(metric));
     value.unwrap_or(0)
-}
-
-/// Waits until every replica has applied what any of them had when this was asked, and has a vote: if a second one lost its
-/// disk before the first was readmitted, nobody could ever lead again, which is no fault of the cluster.
-pub async fn converged(cluster: &mut Cluster<'_>) -> anyhow::Result<bool> {
-    let since = Instant::now();
-    let mut goal = Slot::ZERO;
-    while since.elapsed() < CONVERGE_MAX {
-        cluster.check().await?;
-        if let Ok(statuses) = cluster.observer.statuses(&cluster.ids()).await {
-            if goal == Slot::ZERO {
-                let commit_indices = statuses.values().map(|status| status.commit_index);
-                goal = commit_indices.max().unwrap_or_default();
-            }
-            let votes = |status: &Status| status.metrics.get(metrics::VOTING) == Some(1);
-            let mut each = statuses.values();
-            if each.all(|status| status.applied >= goal && votes(status)) {
-                return Ok(true);
-            }
-        }
-        sleep(WATCH).await;
-    }
-    Ok(false)
 }

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::Effect;
-use super::data::{caught_up, converged, counter_of};
+use super::data::{caught_up, counter_of};
 use crate::cluster::Cluster;
 use crate::fault::Verb;
 use crate::loop_disks::{SLOW_GOES, SLOW_STOPS, freeze};
@@ -117,7 +117,7 @@ pub async fn end(
     if !catches_up {
         return Ok(Effect::new(stood_still, evidence));
     }
-    let back = converged(cluster).await?;
+    let back = cluster.converge().await?;
     let evidence = format!("{evidence}; {}", caught_up(back));
     Ok(Effect::new(stood_still && back, evidence))
 }
