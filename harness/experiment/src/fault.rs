@@ -277,9 +277,17 @@ impl Fault {
         self.verb() == Some(Verb::PowerCut)
     }
 
-    /// See [`Verb::costs_data`].
-    pub fn costs_data(&self) -> bool {
-        self.verb().is_some_and(Verb::costs_data)
+    /// Whether its beginning and its end wait until all replicas have caught up.
+    pub fn waits_for_all(&self) -> bool {
+        self.verb()
+            .is_some_and(|verb| verb.costs_data() && verb != Verb::FillDisk)
+    }
+
+    /// Whether a replica can't catch up before its end.
+    pub fn holds_replica_back(&self) -> bool {
+        let holds_back =
+            |verb: Verb| verb.ends_process() || matches!(verb, Verb::Stop | Verb::Freeze);
+        self.verb().is_some_and(holds_back)
     }
 
     /// Whether the processes of several replicas end at once, with what they had only in memory.

@@ -155,7 +155,7 @@ impl Scene<'_> {
                     let began = lane.begin(fault).await;
                     let began = began.with_context(|| format!("fault '{fault}'"))?;
                     let report = self.report_begin(fault, &began);
-                    steps.begun(index, report.0, fault);
+                    steps.begun(index, report.0);
                     begun.insert(index, (report.1, began));
                 }
                 Step::End => {
@@ -289,32 +289,39 @@ enum Step {
 }
 
 /// What is still to be done, in the order of time; at the same time, one fault ends before the next begins.
-struct Steps(BTreeSet<(u64, Step, usize)>);
+struct Steps<'a> {
+    faults: &'a [Fault],
+    /// The time of each step, and the index of its fault.
+    due: BTreeSet<(u64, Step, usize)>,
+}
 
-impl Steps {
-    fn new(faults: &[Fault]) -> Steps {
+impl<'a> Steps<'a> {
+    fn new(faults: &'a [Fault]) -> Steps<'a> {
         let begins = faults.iter().enumerate();
-        Steps(
-            begins
-                .map(|(index, fault)| (fault.at_ms, Step::Begin, index))
-                .collect(),
-        )
+        let due = begins.map(|(index, fault)| (fault.at_ms, Step::Begin, index));
+        Steps {
+            faults,
+            due: due.collect(),
+        }
     }
 
     /// With `ends_first`, nothing begins while something is to be ended.
     fn next(&mut self, ends_first: bool) -> Option<(u64, Step, usize)> {
-        let mut ends = self.0.iter().filter(|(_, step, _)| *step == Step::End);
-        match ends.next().copied() {
-            Some(end) if ends_first => self.0.take(&end),
-            Some(_) | None => self.0.pop_first(),
-        }
+        let ends = || self.due.iter().filter(|(_, step, _)| *step == Step::End);
+        let first = *ends().next().filter(|_| ends_first).or(self.due.first())?;
+        // A step that waits for all replicas would wait in vain for one that only a later step brings back.
+        let waits = |index: usize| self.faults[index].waits_for_all();
+        let frees = |index: usize| index != first.2 && self.faults[index].holds_replica_back();
+        let needed = ends().filter(|(.., index)| waits(first.2) && frees(*index));
+        let next = needed.min_by_key(|(.., index)| waits(*index)).copied();
+        self.due.take(&next.unwrap_or(first))
     }
 
     /// A fault that began late, because there was no leader to be found, lasts as long as any.
-    fn begun(&mut self, index: usize, begun_ms: u64, fault: &Fault) {
-        let begun_ms = begun_ms.max(fault.at_ms);
-        self.0
-            .insert((begun_ms + fault.length_ms(), Step::End, index));
+    fn begun(&mut self, index: usize, begun_ms: u64) {
+        let fault = &self.faults[index];
+        let end_ms = begun_ms.max(fault.at_ms) + fault.length_ms();
+        self.due.insert((end_ms, Step::End, index));
     }
 }
 
@@ -331,7 +338,7 @@ mod tests {
         let (mut steps, mut order) = (Steps::new(faults), Vec::new());
         while let Some((at_ms, step, index)) = steps.next(false) {
             if step == Step::Begin {
-                steps.begun(index, at_ms + late_ms, &faults[index]);
+                steps.begun(index, at_ms + late_ms);
             }
             order.push((at_ms, step == Step::Begin, index));
         }
@@ -372,8 +379,28 @@ mod tests {
         ];
         let mut steps = Steps::new(&faults);
         assert_eq!(steps.next(false), Some((1_000, Step::Begin, 0)));
-        steps.begun(0, 4_000, &faults[0]);
+        steps.begun(0, 4_000);
         assert_eq!(steps.next(true), Some((5_000, Step::End, 0)));
         assert_eq!(steps.next(false), Some((3_000, Step::Begin, 1)));
+    }
+
+    #[test]
+    fn a_loss_of_data_waits_for_no_replica_that_a_later_step_brings_back() {
+        let times = |faults: [&str; 2]| -> Vec<u64> {
+            let order = order(&faults.map(fault), 0);
+            order.iter().map(|(at_ms, ..)| at_ms / 1_000).collect()
+        };
+        let (wipe, kill) = ("wipe 2 at 2s for 2s", "kill 3 at 3s for 3s");
+        assert_eq!(times(["kill 3 at 1s for 2s", wipe]), [1, 3, 2, 4]);
+        assert_eq!(times([wipe, kill]), [2, 3, 6, 4]);
+        assert_eq!(times([wipe, "slow-disk 3 at 1s for 5s"]), [1, 2, 4, 6]);
+        // Nobody runs, so ends come first. That of the wipe is the earlier one, but it needs the others.
+        let faults = [wipe, "kill all at 3s for 3s"].map(fault);
+        let mut steps = Steps::new(&faults);
+        for _ in &faults {
+            let (at_ms, _, index) = steps.next(false).unwrap();
+            steps.begun(index, at_ms);
+        }
+        assert_eq!(steps.next(true), Some((6_000, Step::End, 1)));
     }
 }

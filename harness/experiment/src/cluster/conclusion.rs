@@ -62,14 +62,15 @@ impl Cluster<'_> {
             });
         }
         progress.step("the load has ended; waiting until all replicas have applied the same slots");
-        let without_vote = match self.plan.faults.iter().any(Fault::costs_data) {
+        let without_vote = match self.plan.faults.iter().any(Fault::waits_for_all) {
             true => self.expect_votes().await?,
             false => None,
         };
         let standings = self.settle().await?;
         let full_disks = full_disks(&standings, &self.data());
         let mut complaints = self.stop().await?;
-        complaints.extend(without_vote);
+        // A full disk is reason enough for a replica not to recover.
+        complaints.extend(without_vote.filter(|_| full_disks.is_empty()));
         self.fetch(progress).await?;
         let clients = load.accounts.clone();
         let evidence = evidence(self.plan, self.layout, &standings, self.damaged, clients);

@@ -21,7 +21,7 @@ const LEADER_MAX: Duration = Duration::from_secs(15);
 const SETTLE_MAX: Duration = Duration::from_secs(30);
 /// What one replica lost is there again within this time, unless the network is in the way.
 const CONVERGE_MAX: Duration = Duration::from_secs(20);
-/// The load goes on meanwhile, so the replicas are asked more rarely.
+/// The load may go on meanwhile, so the replicas are asked more rarely.
 const CONVERGE_POLL: Duration = Duration::from_millis(100);
 /// The files of the logs are ready within this time, or the load begins without them.
 const SEGMENTS_MAX: Duration = Duration::from_secs(60);

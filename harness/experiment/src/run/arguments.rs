@@ -403,9 +403,10 @@ A fault is ACTION at TIME [for TIME]; times count from the start of the measured
 \x20 partition chained   or quorum-loss or constrained: some links are cut, but no majority is cut off\n\
 \x20 cut 1>2             nothing from replica 1 arrives at replica 2\n\
 \x20 loss 10%, duplicate 10%, delay 50ms   on all links between replicas\n\
-WHO is leader, follower, all, or replicas such as 1,2. TIME is 500ms, 1.5s or 2m. Faults may overlap. For each, the result\n\
-says how long no command was answered and when throughput and p99 were back to normal. What a killed process wrote is\n\
-still in the kernel: only `power-cut` tests the syncs.\n\
+WHO is leader, follower, all, or replicas such as 1,2. TIME is 500ms, 1.5s or 2m. Faults may overlap, but `corrupt`,\n\
+`outdate`, `wipe`, `reinit` and `remove` begin and end only while the other replicas run. For each fault, the result says\n\
+how long no command was answered and when throughput and p99 were back to normal. What a killed process wrote is still in\n\
+the kernel: only `power-cut` tests the syncs.\n\
 \n\
 Every run is checked from the disks: each acknowledged command was executed exactly once, with the answer that its client\n\
 got, and all replicas hold the same state. Exit codes: 0 all is well, 1 a check or the run failed, 2 wrong usage, 3 a disk\n\
