@@ -109,6 +109,7 @@ fn rules(
              flush chain {table} {chain}\n\
              add rule {table} {chain} tcp dport {{ {ssh} }} accept\n\
              add rule {table} {chain} tcp sport {{ {ssh} }} accept\n\
+             add rule {table} {chain} icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} accept\n\
              add rule {table} {chain} ip {end} @cut4 drop\n\
              add rule {table} {chain} ip6 {end} @cut6 drop\n"
         );
