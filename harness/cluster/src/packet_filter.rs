@@ -16,8 +16,10 @@ const NEED_NFT: &str = "\
 
 /// Has nftables do what `rules` say, all of it or nothing.
 pub async fn apply(host: &Host, rules: &str) -> anyhow::Result<()> {
-    let script = format!("{FIND_NFT}{NEED_NFT}printf '%s' \"$0\" | $nft -f -");
-    host.script(&script, &[rules]).await.map(|_| ())
+    let script = format!("{FIND_NFT}{NEED_NFT}printf '%s\\n' \"$0\" \"$@\" | $nft -f -");
+    // tcsh allows no end of line within a word.
+    let lines: Vec<&str> = rules.lines().collect();
+    host.script(&script, &lines).await.map(|_| ())
 }
 
 /// A table of our own on a host.

@@ -36,6 +36,7 @@ fn expect_tools() {
         ("/usr/bin/ssh-keygen", "openssh-client"),
         ("/usr/sbin/nft", "nftables"),
         ("/usr/sbin/ip", "iproute2"),
+        ("/usr/bin/tcsh", "tcsh"),
     ] {
         assert!(
             Path::new(program).exists(),
@@ -229,8 +230,8 @@ impl Machines {
             // A deep shell reads no start files of bash: those of whoever runs the tests may do anything, for minutes.
             "Port {SSH_PORT}\nSetEnv SHLVL=5\nHostKey {directory}/host-key\nAuthorizedKeysFile {directory}/authorized\nPidFile none\nUsePAM no\n\
              StrictModes no\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n\
-             Match LocalAddress {noisy}\n  ForceCommand printf 'Welcome!\\nno end of line'; exec sh -c \"$SSH_ORIGINAL_COMMAND\"\n",
-            // As the start file of a shell that greets; on one machine, so that both kinds are met.
+             Match LocalAddress {noisy}\n  ForceCommand printf 'Welcome!\\nno end of line'; exec tcsh -fc \"$SSH_ORIGINAL_COMMAND\"\n",
+            // As another shell, whose start file greets; on one machine, so that both kinds are met.
             noisy = self.address(&self.names[0])
         );
         std::fs::write(self.directory.join("sshd_config"), server).expect("written");
