@@ -112,6 +112,8 @@ impl Ssh {
         add(&["-o", "BatchMode=yes", "-T"]);
         // No agent and no display for a host, and no forwarding of the user's that could fail, such as of a port in use.
         add(&["-a", "-x", "-o", "ClearAllForwardings=yes"]);
+        // A command of the user's for this host, such as tmux, would conflict with ours.
+        add(&["-o", "RemoteCommand=none"]);
         add(&["-o", &format!("ConnectTimeout={CONNECT_S}")]);
         add(&["-o", &format!("ServerAliveInterval={ALIVE_INTERVAL_S}")]);
         add(&["-o", &format!("ServerAliveCountMax={ALIVE_COUNT}")]);

@@ -223,7 +223,7 @@ impl Machines {
         let directory = self.directory.display();
         let client = format!(
             "Host *\n  UserKnownHostsFile {directory}/known_hosts\n  StrictHostKeyChecking yes\n  Port {SSH_PORT}\n  \
-             LocalForward {SSH_PORT} localhost:1\n"
+             LocalForward {SSH_PORT} localhost:1\n  RemoteCommand tmux\n"
         );
         std::fs::write(self.directory.join("ssh_config"), client).expect("written");
         let server = format!(
