@@ -3,6 +3,8 @@
 //! The connection is a control master (`ssh_config(5)`, ControlMaster): commands over it take milliseconds instead
 //! of a handshake each. It ends by itself soon after its last use, even if we are killed.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -48,6 +50,7 @@ impl Settings {
         let base = control_base(&std::env::temp_dir());
         let control = tempfile::Builder::new()
             .prefix("synod-ssh-")
+            .permissions(Permissions::from_mode(0o700))
             .tempdir_in(&base)
             .with_context(|| format!("{}: no folder can be made there", base.display()))?;
         Ok(Settings {
@@ -286,5 +289,12 @@ mod tests {
             assert!(error.starts_with("bench@db1, port 22"), "{error}");
             assert!(!error.contains('\n'));
         }
+    }
+
+    #[test]
+    fn nobody_else_gets_at_the_sockets() {
+        let settings = Settings::new(None, "me").unwrap();
+        let folder = settings.control.path().metadata().unwrap();
+        assert_eq!(folder.permissions().mode() & 0o077, 0);
     }
 }
