@@ -3,7 +3,7 @@
 use std::fmt;
 
 use anyhow::Context;
-use rustix::thread::{CpuSet, sched_setaffinity};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 /// Not empty; what is in it is below [`CpuSet::MAX_CPU`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,15 @@ impl Cpus {
             set.set(*number);
         }
         sched_setaffinity(None, &set)
-            .with_context(|| format!("cpus {self}: this machine does not have them"))
+            .with_context(|| format!("cpus {self}: this machine does not have them"))?;
+        // The kernel is content with any part of them.
+        let granted = sched_getaffinity(None).context("the CPUs of this process can't be read")?;
+        match self.numbers.iter().find(|cpu| !granted.is_set(**cpu)) {
+            Some(cpu) => anyhow::bail!(
+                "cpus {self}: CPU {cpu} is offline, or outside of what this login may use; leave it out"
+            ),
+            None => Ok(()),
+        }
     }
 }
 
@@ -68,5 +76,22 @@ mod tests {
         for bad in ["", "a", "1-", "-1", "3-1", "1,,2", "99999"] {
             assert!(Cpus::parse(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_part_of_the_set_is_not_enough() {
+        // Only the thread is confined, and it is this test's own.
+        let test = std::thread::spawn(|| {
+            let (ours, absent) = (rustix::thread::sched_getcpu(), CpuSet::MAX_CPU - 1);
+            Cpus::parse(&ours.to_string()).unwrap().confine().unwrap();
+            let error = Cpus::parse(&format!("{ours},{absent}")).unwrap().confine();
+            assert!(
+                error
+                    .unwrap_err()
+                    .to_string()
+                    .contains(&format!("CPU {absent} "))
+            );
+        });
+        test.join().unwrap();
     }
 }
