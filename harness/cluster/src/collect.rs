@@ -143,7 +143,12 @@ pub async fn unpack(
         complaint(&packed.stderr)
     );
     let here = complaint(&unpacked.stderr);
-    anyhow::ensure!(unpacked.status.success(), "{}: {here}", to.display());
+    // A script may exit with 0 although `tar` has refused to work there.
+    let there = match complaint(&packed.stderr) {
+        said if said.is_empty() => said,
+        said => format!("; host {name} said: {said}"),
+    };
+    anyhow::ensure!(unpacked.status.success(), "{}: {here}{there}", to.display());
     Ok(())
 }
 
