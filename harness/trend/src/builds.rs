@@ -55,7 +55,13 @@ pub struct Built {
 /// The oldest first.
 pub fn last_commits(until: &str, count: u32) -> anyhow::Result<Vec<Commit>> {
     let count = format!("--max-count={count}");
-    let flags = ["log", "--first-parent", "--abbrev=12", "--format=%h %s"];
+    let flags = [
+        "log",
+        "--no-show-signature",
+        "--first-parent",
+        "--abbrev=12",
+        "--format=%h %s",
+    ];
     let words = [
         &flags[..],
         &[&count, "--end-of-options", until, "--"],
