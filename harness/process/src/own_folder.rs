@@ -14,8 +14,8 @@ const OWNER: &str = "owner";
 
 pub struct OwnFolder {
     path: PathBuf,
-    /// Locked until the folder is gone or we are.
-    owner: File,
+    /// Locked until the folder is gone or we are. `None` only while this is dropped.
+    owner: Option<File>,
     keep: bool,
 }
 
@@ -30,7 +30,7 @@ impl OwnFolder {
             writeln!(file, "{owner}")?;
             Ok(OwnFolder {
                 path,
-                owner: file,
+                owner: Some(file),
                 keep: false,
             })
         };
@@ -63,7 +63,9 @@ impl OwnFolder {
         if text.trim_end_matches('\n') != owner {
             return Ok(());
         }
-        let lock = File::open(&file).with_context(|| file.display().to_string())?;
+        // NFS locks only what is open for writing.
+        let lock = File::options().write(true).open(&file);
+        let lock = lock.with_context(|| file.display().to_string())?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => anyhow::bail!(
@@ -74,23 +76,35 @@ impl OwnFolder {
                 return Err(error).with_context(|| file.display().to_string());
             }
         }
-        let removed = std::fs::remove_dir_all(path);
-        let _ = lock.unlock();
-        removed.with_context(|| format!("{}: not removed", path.display()))
+        remove(path, lock).with_context(|| format!("{}: not removed", path.display()))
     }
 }
 
 /// However the owner ends, its data, which may be gigabytes, is removed.
 impl Drop for OwnFolder {
     fn drop(&mut self) {
-        if !self.keep
-            && let Err(error) = std::fs::remove_dir_all(&self.path)
-        {
+        let Some(owner) = self.owner.take() else {
+            return;
+        };
+        if self.keep {
+            release(owner);
+        } else if let Err(error) = remove(&self.path, owner) {
             tracing::warn!("{}: not removed: {error}", self.path.display());
         }
-        // Closing it is not enough: a child that is being started still shares the open file for a moment.
-        let _ = self.owner.unlock();
     }
+}
+
+/// Removes the folder of this locked file.
+fn remove(path: &Path, owner: File) -> io::Result<()> {
+    let removed = std::fs::remove_dir_all(path);
+    release(owner);
+    // NFS keeps a removed file under another name for as long as it is open.
+    removed.or_else(|error| std::fs::remove_dir(path).map_err(|_| error))
+}
+
+fn release(owner: File) {
+    // Closing it is not enough: a child that is being started still shares the open file for a moment.
+    let _ = owner.unlock();
 }
 
 #[cfg(test)]
