@@ -32,7 +32,7 @@ use clap::CommandFactory;
 use synod_experiment::{chaos, compare, load, power, run as experiment, sweep};
 use synod_network::privileges;
 use synod_process::environment::Build;
-use synod_process::{failure, log, memory_settings, open_files};
+use synod_process::{failure, interrupt, log, memory_settings, open_files};
 
 use cli::{Cli, Command};
 
@@ -53,6 +53,9 @@ pub fn main() -> ExitCode {
         Err(error) => return synod_process::command_line::report_parse(&error, &Cli::command()),
     };
     // Before there is a second thread.
+    if let Err(error) = interrupt::reset_inherited() {
+        return failure::report(&error);
+    }
     if cli.command.needs_hosts() {
         privileges::gain();
     }

@@ -181,6 +181,32 @@ fn a_closed_terminal_ends_chaos_and_a_sweep_like_an_interruption() {
     }
 }
 
+/// A script that does not want to wait for its children ignores SIGCHLD, and they inherit that.
+#[test]
+fn signals_that_the_parent_has_blocked_or_ignored_are_heard() {
+    let out = directory();
+    let mut child = std::process::Command::new("env")
+        .args(["--ignore-signal=CHLD", "--block-signal=TERM"])
+        .arg(env!("CARGO_BIN_EXE_synod"))
+        .args(RUN.arguments)
+        .args(["--name", "test", "--out"])
+        .arg(out.path())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("env starts");
+    wait_until("the run does not start", || {
+        processes_of(out.path()).len() == RUN.processes
+    });
+    let status = std::fs::read_to_string(format!("/proc/{}/status", child.id()));
+    kill_process(Pid::from_child(&child), Signal::TERM).expect("our child");
+    assert_eq!(child.wait().expect("our child").code(), Some(1));
+    let ignored = synod_process::proc_fs::mask(&status.expect("it ran"), "SigIgn");
+    assert_eq!(
+        ignored.expect("a mask") >> (Signal::CHILD.as_raw() - 1) & 1,
+        0
+    );
+}
+
 #[test]
 fn under_nohup_a_closed_terminal_ends_nothing() {
     let out = directory();

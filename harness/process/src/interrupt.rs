@@ -6,6 +6,8 @@
 use std::sync::OnceLock;
 
 use anyhow::Context;
+use nix::sys::signal::SigSet;
+use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -114,11 +116,34 @@ fn start() -> anyhow::Result<Heard> {
 /// From now on, a limit on file sizes is an error of the write that meets it. Its signal would end the process without a word.
 /// Needs a runtime.
 pub fn outlive_file_size_limit() -> std::io::Result<()> {
-    signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw())).map(drop)
+    signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map(drop)
 }
 
-/// Whether this process runs under `nohup`. `SigIgn` has a bit for each ignored signal; the lowest one is SIGHUP's.
+/// Undoes what a parent may have handed on: blocked signals, which would never be heard, and an ignored SIGCHLD, with which no child
+/// can be waited for. Call this before there is a second thread.
+pub fn reset_inherited() -> anyhow::Result<()> {
+    SigSet::empty()
+        .thread_set_mask()
+        .context("signals can't be unblocked")?;
+    if is_ignored(Signal::CHILD) {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_io()
+            .build();
+        // The handler stays when the runtime is gone.
+        let handled =
+            runtime.and_then(|runtime| runtime.block_on(async { signal(SignalKind::child()) }));
+        drop(handled.context("SIGCHLD can't be heard")?);
+    }
+    Ok(())
+}
+
+/// Whether this process runs under `nohup`.
 pub fn ignores_hangup() -> bool {
+    is_ignored(Signal::HUP)
+}
+
+/// `SigIgn` has a bit for each ignored signal; the lowest one is that of signal 1.
+fn is_ignored(signal: Signal) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    mask(&status, "SigIgn").is_some_and(|ignored| ignored & 1 == 1)
+    mask(&status, "SigIgn").is_some_and(|ignored| ignored >> (signal.as_raw() - 1) & 1 == 1)
 }
