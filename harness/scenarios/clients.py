@@ -27,6 +27,7 @@ import time
 
 sys.dont_write_bytecode = True
 from endings import clean_up_on_signals
+from runs import ADAPTER_CLIENTS_MAX
 
 # The name in the table, and what `synod run` needs for it.
 SYSTEMS = {
@@ -179,6 +180,8 @@ def main():
         for clients in arguments.clients:
             for at in range(len(arguments.systems)):
                 system = arguments.systems[(nth + at) % len(arguments.systems)]
+                if system == "etcd" and clients > ADAPTER_CLIENTS_MAX:
+                    continue
                 runs = report["runs"].setdefault(system, {}).setdefault(str(clients), [])
                 if len(runs) > nth:
                     continue
