@@ -260,6 +260,8 @@ fn what_keeps_a_load_from_beginning_is_one_line_with_the_remedy() {
         right.to_str().expect("utf-8"),
         wrong.to_str().expect("utf-8"),
     );
+    let elsewhere = ["--password-file", right];
+    refused("etcd://127.0.0.1:1", &elsewhere, 2, &["only Redis"]);
     refused(
         &locked.target(),
         &["--password-file", wrong],

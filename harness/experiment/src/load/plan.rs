@@ -50,6 +50,11 @@ impl Plan {
             None => (SECONDS, WARMUP_S),
             Some(_) => (STEP_SECONDS, STEP_WARMUP_S),
         };
+        if arguments.password_file.is_some() && !matches!(arguments.target, Target::Redis { .. }) {
+            return Err(usage(
+                "--password-file: only Redis takes a password; leave out this flag",
+            ));
+        }
         let password_file = arguments.password_file.as_ref().map(|path| {
             path.canonicalize()
                 .map_err(|error| usage(format!("--password-file {}: {error}", path.display())))
