@@ -98,12 +98,13 @@ impl Experiment {
             return Ok(());
         }
         Err(usage(format!(
-            "{} {}: the values of {} keys take {:.1} GB on {}, and this run has only {:.1} GB of memory; lower it",
+            "{} {}: the values of {} keys take {:.1} GB on {}, and the memory limit of {} is {:.1} GB; lower the payload",
             self.written_in.name("--payload", "payload_bytes ="),
             self.payload_bytes,
             thousands(KEYS_MAX),
             bytes as f64 / 1e9,
             counted(replicas, "replica"),
+            memory.of,
             memory.bytes as f64 / 1e9
         )))
     }
@@ -126,7 +127,9 @@ mod tests {
         check(3_000_000_000).unwrap();
         let error = check(2_000_000_000).unwrap_err();
         assert!(
-            error.to_string().contains("3.0 GB on 3 replicas"),
+            error
+                .to_string()
+                .contains("3.0 GB on 3 replicas, and the memory limit of this machine"),
             "{error}"
         );
     }
