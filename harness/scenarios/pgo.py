@@ -72,6 +72,8 @@ def train(subjects, loads, programs, profdata):
             for load in loads:
                 print(f"training {system} over {transport}: {load}", file=sys.stderr, flush=True)
                 subject = ["--system", system, "--transport", transport, "--programs", programs]
+                if system == "omnipaxos" and "--reads" in load:
+                    subject += ["--consistency", "log"]
                 rest = ["--seconds", 2, "--warmup", 1, "--out", scratch, "--data", scratch / "data"]
                 output(programs / "synod", "run", *subject, *load.split(), *rest, env=environment, stderr=subprocess.PIPE)
         merged = scratch / "merged"
