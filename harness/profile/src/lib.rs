@@ -3,6 +3,7 @@
 //! perf samples the leader, one follower and the load inside the measured window. A sample belongs to a stage of the
 //! command path by the names on its stack ([`stage`]); each stage has the same share of the process's CPU time, as the
 //! kernel accounts it, that it has of the samples. The difference between samples and account is reported as the residual.
+//! Where the kernel may not be sampled, stages are not scaled, and its time remains in the residual.
 //!
 //! Absent: the run itself, which is that of `synod-experiment`. Begin with [`stage`].
 

@@ -154,6 +154,7 @@ impl Observer<'_> {
                 wait_us: subject.spent.wait_us,
                 commands,
                 samples_per_s: SAMPLES_PER_S,
+                has_kernel: self.perf.sees_kernel(),
             };
             self.publish(subject.role, &stacks)?;
             let mut process = table::process_profile(subject.role, &stacks, spent);

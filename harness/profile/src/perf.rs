@@ -58,6 +58,14 @@ impl Scope {
         }
     }
 
+    /// Where the kernel may not be recorded, perf leaves it out without a word, unless nothing else was asked for.
+    fn tried_event(self) -> &'static str {
+        match self {
+            Scope::Processes => "cpu-clock:k",
+            Scope::Machine | Scope::ProcessesInUserSpace => self.event(),
+        }
+    }
+
     fn limit(self, paranoid: &str) -> Option<String> {
         let remedy = "remedy: root, or `sysctl kernel.perf_event_paranoid=-1`";
         let set_to = format!("kernel.perf_event_paranoid is {paranoid}");
@@ -99,9 +107,14 @@ impl Perf {
         )))
     }
 
+    /// Whether there are samples of what the processes do in the kernel.
+    pub fn sees_kernel(&self) -> bool {
+        self.scope != Scope::ProcessesInUserSpace
+    }
+
     /// Starts recording the processes `pids`, at most for `seconds`.
     pub fn record(&self, pids: &[i32], data: &Path, seconds: u32) -> anyhow::Result<Recording> {
-        let mut command = self.command(data);
+        let mut command = self.command(self.scope.event(), data);
         match self.scope {
             Scope::Machine => {
                 command.arg("--all-cpus");
@@ -128,7 +141,7 @@ impl Perf {
         let folder = tempfile::tempdir_in(scratch)
             .with_context(|| format!("{}: cannot be written", scratch.display()))?;
         let data = folder.path().join("perf.data");
-        let mut command = self.command(&data);
+        let mut command = self.command(self.scope.tried_event(), &data);
         if self.scope == Scope::Machine {
             command.arg("--all-cpus");
         }
@@ -140,16 +153,10 @@ impl Perf {
         })
     }
 
-    fn command(&self, data: &Path) -> Command {
+    fn command(&self, event: &str, data: &Path) -> Command {
         let frequency = SAMPLES_PER_S.to_string();
         let mut command = Command::new("perf");
-        command.args([
-            "record",
-            "--event",
-            self.scope.event(),
-            "--freq",
-            &frequency,
-        ]);
+        command.args(["record", "--event", event, "--freq", &frequency]);
         command.args(["--call-graph", "fp", "--clockid", "CLOCK_MONOTONIC"]);
         command.args(["--no-buildid", "--no-buildid-cache", "--output"]);
         command.arg(data);

@@ -45,6 +45,8 @@ pub struct Spent {
     pub wait_us: u64,
     pub commands: u64,
     pub samples_per_s: u32,
+    /// Whether its time in the kernel was sampled too.
+    pub has_kernel: bool,
 }
 
 /// What the samples of a process say about its CPU time.
@@ -55,6 +57,12 @@ pub fn process_profile(role: &str, stacks: &Stacks, spent: Spent) -> ProcessProf
         *by_stage.entry(stage::of(&frames)).or_insert(0) += count;
     }
     let cpu_us_per_command = ratio(spent.cpu_us as f64, spent.commands as f64);
+    let sampled_cpu_us = samples * 1_000_000 / u64::from(spent.samples_per_s);
+    // The account includes the kernel, whose time must not be shared out among the stages of user space.
+    let all_stages_us = match spent.has_kernel {
+        true => cpu_us_per_command,
+        false => ratio(sampled_cpu_us as f64, spent.commands as f64),
+    };
     let stages = Stage::ALL.iter().filter_map(|stage| {
         let of_stage = *by_stage.get(stage)?;
         let share = ratio(of_stage as f64, samples as f64);
@@ -62,10 +70,9 @@ pub fn process_profile(role: &str, stacks: &Stacks, spent: Spent) -> ProcessProf
             stage: *stage,
             samples: of_stage,
             percent: 100.0 * share,
-            cpu_us_per_command: share * cpu_us_per_command,
+            cpu_us_per_command: share * all_stages_us,
         })
     });
-    let sampled_cpu_us = samples * 1_000_000 / u64::from(spent.samples_per_s);
     let difference = sampled_cpu_us as f64 - spent.cpu_us as f64;
     ProcessProfile {
         role: role.to_owned(),
@@ -76,7 +83,7 @@ pub fn process_profile(role: &str, stacks: &Stacks, spent: Spent) -> ProcessProf
         residual_percent: 100.0 * ratio(difference, spent.cpu_us as f64),
         cpu_us_per_command,
         wait_us_per_command: ratio(spent.wait_us as f64, spent.commands as f64),
-        copy_us_per_command: Some(copying_share(stacks) * cpu_us_per_command),
+        copy_us_per_command: Some(copying_share(stacks) * all_stages_us),
         stages: stages.collect(),
         events: Vec::new(),
         unknown: unknown(stacks),
@@ -139,6 +146,10 @@ mod tests {
     const LEADER: &str = include_str!("leader.collapsed");
 
     fn profile() -> ProcessProfile {
+        profile_with(true)
+    }
+
+    fn profile_with(has_kernel: bool) -> ProcessProfile {
         let stacks = Stacks::parse(LEADER).expect("stored stacks are sound");
         let spent = Spent {
             pid: 1,
@@ -146,8 +157,16 @@ mod tests {
             wait_us: 20_000,
             commands: 1_000,
             samples_per_s: 100,
+            has_kernel,
         };
         process_profile("leader", &stacks, spent)
+    }
+
+    #[test]
+    fn without_samples_of_the_kernel_no_stage_gets_its_time() {
+        let stages = profile_with(false).stages;
+        let sum: f64 = stages.iter().map(|share| share.cpu_us_per_command).sum();
+        assert!((sum - 9_310.0).abs() < 1e-6, "{sum}");
     }
 
     #[test]

@@ -175,7 +175,7 @@ pub struct StageShare {
     pub samples: u64,
     /// Their share of all samples of the process.
     pub percent: f64,
-    /// The same share of the process's measured CPU time, for each command.
+    /// The same share of the process's measured CPU time, for each command. Of its sampled time, if the kernel was not sampled.
     pub cpu_us_per_command: f64,
 }
 

@@ -20,7 +20,8 @@ pub fn section(folder: &Path) -> anyhow::Result<Option<Markup>> {
         p {
             "CPU in µs per command by stage of the command path, over " (thousands(profile.commands)) " commands in "
             (format!("{:.1}", profile.recorded_s))
-            " s. Each stage has the share of the measured CPU time that it has of the samples."
+            " s. Each stage has the share of the measured CPU time that it has of the samples. If the kernel was not \
+             sampled, that is a share of the sampled time."
         }
         (table(&profile))
         @if !profile.limits.is_empty() {
