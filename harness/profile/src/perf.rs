@@ -155,7 +155,7 @@ impl Perf {
 
     fn command(&self, event: &str, data: &Path) -> Command {
         let frequency = SAMPLES_PER_S.to_string();
-        let mut command = Command::new("perf");
+        let mut command = perf();
         command.args(["record", "--event", event, "--freq", &frequency]);
         command.args(["--call-graph", "fp", "--clockid", "CLOCK_MONOTONIC"]);
         command.args(["--no-buildid", "--no-buildid-cache", "--output"]);
@@ -164,10 +164,17 @@ impl Perf {
     }
 }
 
+/// perf without the user's settings. One of them turns every stack upside down.
+fn perf() -> Command {
+    let mut command = Command::new("perf");
+    command.env("PERF_CONFIG", "/dev/null");
+    command
+}
+
 /// No counters of the CPU: samples come from a timer, and nothing is known about cache misses.
 fn hardware_limit() -> Option<String> {
     let words = ["stat", "--event", "cycles", "--", "true"];
-    let output = output_within(Command::new("perf").args(words), ATTEMPT_MAX).ok()?;
+    let output = output_within(perf().args(words), ATTEMPT_MAX).ok()?;
     let text = String::from_utf8_lossy(&output.stderr);
     (!output.status.success() || text.contains("not supported") || text.contains("not counted")).then(|| {
         "no hardware counters (usual in a virtual machine): samples come from a timer, cycles and cache misses are \
@@ -208,7 +215,7 @@ impl Recording {
 
     /// The samples of the process `pid` from `from` until `until`, in seconds of the monotonic clock.
     pub fn stacks(&self, pid: i32, from: f64, until: f64) -> anyhow::Result<Stacks> {
-        let mut script = Command::new("perf");
+        let mut script = perf();
         script.args(["script", "--no-inline", "--ns"]);
         script.args(["--fields", "time,ip,sym,dso", "--pid", &pid.to_string()]);
         script.arg("--input").arg(&self.data);
