@@ -15,7 +15,7 @@ use synod_records::names;
 use synod_records::profile::{Profile, SCHEMA_VERSION};
 
 use crate::flame;
-use crate::perf::{Perf, Recording, SAMPLES_PER_S};
+use crate::perf::{Perf, Recording};
 use crate::processes::{Processes, Spending};
 use crate::stacks::Stacks;
 use crate::table::{self, Spent};
@@ -153,7 +153,7 @@ impl Observer<'_> {
                 cpu_us: subject.spent.cpu_us,
                 wait_us: subject.spent.wait_us,
                 commands,
-                samples_per_s: SAMPLES_PER_S,
+                samples_per_s: self.perf.samples_per_s,
                 has_kernel: self.perf.sees_kernel(),
             };
             self.publish(subject.role, &stacks)?;
@@ -166,7 +166,7 @@ impl Observer<'_> {
         Ok(Profile {
             schema_version: SCHEMA_VERSION,
             recorded_s: until - from,
-            samples_per_s: SAMPLES_PER_S,
+            samples_per_s: self.perf.samples_per_s,
             commands,
             limits: self.perf.limits.clone(),
             processes,

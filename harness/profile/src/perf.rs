@@ -1,5 +1,7 @@
 //! `perf` as a tool: what it may do on this machine, a recording of one process, and its samples as stacks.
 
+use std::fs::File;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
@@ -14,7 +16,7 @@ use crate::stacks::Stacks;
 
 /// Not a divisor of any timer's frequency, so that samples do not march in step with one. Often enough that a process
 /// which uses a tenth of a CPU has thousands of samples in ten seconds: the error of its sum by chance is 2 %.
-pub const SAMPLES_PER_S: u32 = 3_989;
+const SAMPLES_PER_S: u32 = 3_989;
 /// perf ends within this time after its signal.
 const STOP_MAX: Duration = Duration::from_secs(20);
 /// An attempt to record nothing ends within this time.
@@ -26,6 +28,8 @@ const SCRIPT_MAX: Duration = Duration::from_secs(1_800);
 #[derive(Clone, Debug)]
 pub struct Perf {
     scope: Scope,
+    /// The kernel may allow fewer than we would like. It lowers its limit by itself when samples take long.
+    pub samples_per_s: u32,
     /// What it may not record, each with the remedy.
     pub limits: Vec<String>,
 }
@@ -86,16 +90,21 @@ impl Scope {
 impl Perf {
     /// Tries what the profile needs. An error is the caller's to correct: not installed, or not permitted at all.
     pub fn find(scratch: &Path) -> anyhow::Result<Perf> {
-        let paranoid = std::fs::read_to_string("/proc/sys/kernel/perf_event_paranoid");
-        let paranoid = paranoid.unwrap_or_default().trim().to_owned();
+        let paranoid = setting("perf_event_paranoid");
+        let samples_max = setting("perf_event_max_sample_rate")
+            .parse()
+            .unwrap_or(u32::MAX);
         let mut refusal = String::new();
         for scope in Scope::ALL {
             let mut perf = Perf {
                 scope,
+                samples_per_s: samples_max.clamp(1, SAMPLES_PER_S),
                 limits: scope.limit(&paranoid).into_iter().collect(),
             };
             let tried = perf.attempt(scratch)?;
             if tried.status.success() {
+                perf.limits
+                    .extend(symbols_limit().filter(|_| perf.sees_kernel()));
                 perf.limits.extend(hardware_limit());
                 return Ok(perf);
             }
@@ -154,7 +163,7 @@ impl Perf {
     }
 
     fn command(&self, event: &str, data: &Path) -> Command {
-        let frequency = SAMPLES_PER_S.to_string();
+        let frequency = self.samples_per_s.to_string();
         let mut command = perf();
         command.args(["record", "--event", event, "--freq", &frequency]);
         command.args(["--call-graph", "fp", "--clockid", "CLOCK_MONOTONIC"]);
@@ -169,6 +178,24 @@ fn perf() -> Command {
     let mut command = Command::new("perf");
     command.env("PERF_CONFIG", "/dev/null");
     command
+}
+
+/// The value of a sysctl of the group `kernel`, or nothing.
+fn setting(name: &str) -> String {
+    let text = std::fs::read_to_string(format!("/proc/sys/kernel/{name}"));
+    text.unwrap_or_default().trim().to_owned()
+}
+
+/// A kernel that hides its addresses lists all its functions at zero.
+fn symbols_limit() -> Option<String> {
+    let symbols = BufReader::new(File::open("/proc/kallsyms").ok()?);
+    let mut lines = symbols.lines().map_while(Result::ok);
+    let function = lines.find(|line| line.contains(" T "))?;
+    function.trim_start_matches('0').starts_with(' ').then(|| {
+        "the kernel hides the names of its functions: its time is not divided into stages, and may be counted for the \
+         stage that called it; remedy: root, or `sysctl kernel.kptr_restrict=0`"
+            .to_owned()
+    })
 }
 
 /// No counters of the CPU: samples come from a timer, and nothing is known about cache misses.
