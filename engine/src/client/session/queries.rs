@@ -142,6 +142,8 @@ impl Session {
         }
         if let Some(answers) = self.queries.on_answers(now, answers) {
             self.retry_factor = 1;
+            // Commands that are outstanding may wait for a disk, which an answer says nothing about.
+            self.probing &= !self.runs.is_empty();
             self.events.push_back(Event::Answers(answers));
         }
         let is_due = now.since(self.reader_changed_at) >= FALLBACK_NS << self.reader_returns;

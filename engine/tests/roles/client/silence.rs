@@ -207,3 +207,16 @@ fn queries_that_expire_before_they_are_overdue_add_up_to_a_silence_and_idle_time
         assert_eq!(wishes, [false, false, true], "{reads:?}");
     }
 }
+
+#[test]
+fn commands_go_out_together_once_a_silent_leader_has_answered_queries() {
+    let mut client = opened(config(ReadMode::Quorum));
+    client.query(Time(0), ONE, 1).unwrap();
+    sent(&mut client, Time(0));
+    let now = Time(until_resent(&mut client)[0] * MS);
+    client.on_message(now, ReplicaId(1), answer(1));
+    for _ in 0..2 {
+        client.submit(now, ONE, 1).unwrap();
+        assert_eq!(sent(&mut client, now), [1]);
+    }
+}
