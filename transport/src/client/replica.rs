@@ -49,7 +49,7 @@ pub struct ReplicaState {
     is_doubted: bool,
     /// Its task must try to connect now.
     pub wanted: Arc<Notify>,
-    /// It was told so since the last attempt failed.
+    /// It was told so since the last attempt failed, or the last connection ended.
     pub is_wanted: bool,
     pub attempt: Attempt,
 }
@@ -141,6 +141,7 @@ impl ReplicaState {
         self.is_doubted = false;
         self.announced = None;
         self.was_up = false;
+        self.is_wanted = false;
         self.crowded = 0;
         self.status.clear();
         self.order = None;
@@ -187,5 +188,20 @@ impl ReplicaState {
             // The receiver may have given up.
             let _ = waiting.send(status.clone());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_was_reached_and_left_can_be_wanted_again() {
+        let mut state = ReplicaState {
+            is_wanted: true,
+            ..ReplicaState::default()
+        };
+        state.left();
+        assert!(!state.is_wanted);
     }
 }
