@@ -167,6 +167,10 @@ impl Perf {
         let mut command = perf();
         command.args(["record", "--event", event, "--freq", &frequency]);
         command.args(["--call-graph", "fp", "--clockid", "CLOCK_MONOTONIC"]);
+        if !self.sees_kernel() {
+            // Recent kernels refuse an event that asks for their part of the stack, even if it never samples them.
+            command.arg("--user-callchains");
+        }
         command.args(["--no-buildid", "--no-buildid-cache", "--output"]);
         command.arg(data);
         command
@@ -212,7 +216,10 @@ fn hardware_limit() -> Option<String> {
 
 fn last_words(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
-    let line = text.lines().find(|line| !line.trim().is_empty());
+    // The reason follows on the line after this word.
+    let line = text
+        .lines()
+        .find(|line| !matches!(line.trim(), "" | "Error:"));
     line.map_or_else(|| output.status.to_string(), one_line)
 }
 
