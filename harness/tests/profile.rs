@@ -36,10 +36,10 @@ fn a_short_profile_adds_up() {
             .iter()
             .filter_map(|stage| stage["cpu_us_per_command"].as_f64())
             .sum();
-        let measured = process["cpu_us_per_command"].as_f64().expect("a figure");
+        let expected = all_stages_us(process, &finished.stderr);
         assert!(
-            measured > 0.0 && (sum / measured - 1.0).abs() < 1e-6,
-            "{role}: {sum} of {measured}"
+            expected > 0.0 && (sum / expected - 1.0).abs() < 1e-6,
+            "{role}: {sum} of {expected}"
         );
         let events = process["events"].as_array().expect("a list");
         assert_eq!(events.is_empty(), role == "client", "{role}");
@@ -189,4 +189,13 @@ fn reads_are_profiled_like_writes() {
     let leader = &finished.json()["processes"][0];
     assert!(leader["cpu_us_per_command"].as_f64() > Some(0.0));
     assert!(leader["events"][0]["per_command"].as_f64() > Some(0.0));
+}
+
+/// What the stages of a process add up to: all its CPU time, or what was sampled if the notes say that the kernel was not.
+fn all_stages_us(process: &serde_json::Value, notes: &str) -> f64 {
+    let figure = |key: &str| process[key].as_f64().expect("a figure");
+    match notes.contains("the kernel is not recorded") {
+        true => figure("cpu_us_per_command") * (1.0 + figure("residual_percent") / 100.0),
+        false => figure("cpu_us_per_command"),
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt;
 
 use anyhow::Context;
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
@@ -20,11 +21,12 @@ impl Stay {
         Ok(Stay { home })
     }
 
-    /// On that of a process, whose files may be read.
-    pub fn with(pid: i32) -> anyhow::Result<Stay> {
+    /// On that of a process, whose files may be read. `None` if this thread is there already: to enter even that takes privileges.
+    pub fn with(pid: i32) -> anyhow::Result<Option<Stay>> {
         let path = format!("/proc/{pid}/ns/net");
         let network = File::open(&path).with_context(|| format!("{path}: cannot be opened"))?;
-        Stay::on(network)
+        let is_here = network.metadata()?.ino() == network_of_thread()?.metadata()?.ino();
+        (!is_here).then(|| Stay::on(network)).transpose()
     }
 
     /// On one that is new and empty.
@@ -88,4 +90,15 @@ fn enter(namespace: impl AsFd, kind: LinkNameSpaceType) -> anyhow::Result<()> {
 fn open(name: &str) -> anyhow::Result<File> {
     let path = format!("/proc/thread-self/ns/{name}");
     File::open(&path).with_context(|| format!("{path}: cannot be opened"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_network_that_a_thread_is_on_is_not_entered() {
+        let thread = rustix::thread::gettid().as_raw_nonzero().get();
+        assert!(Stay::with(thread).unwrap().is_none());
+    }
 }
