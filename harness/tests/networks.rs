@@ -32,11 +32,14 @@ fn check(file: &Path) -> Option<Value> {
         let [line] = lines[..] else {
             panic!("more than one line: {said}");
         };
+        let has = |why, remedy| line.contains(why) && line.contains(remedy);
         assert!(
-            line.contains("does not let you make network namespaces"),
+            has(
+                "does not let you make network namespaces",
+                "--network loopback"
+            ) || has("/dev/net/tun cannot be opened", "sudo"),
             "{line}"
         );
-        assert!(line.contains("--network loopback"), "{line}");
         return None;
     }
     Some(serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("no JSON: {said}")))

@@ -18,6 +18,7 @@ use crate::kernel::{accept_trains, attach_tun};
 use crate::namespaces::{Stay, among_new_processes, among_processes, network_of_thread};
 use crate::netlink::Netlink;
 use crate::network::Network;
+use crate::privileges::{TUN, without_tun};
 use crate::router::messages::{HOSTS_MAX, Impaired, RouterReport};
 use crate::router_process::RouterProcess;
 
@@ -25,7 +26,6 @@ const SWITCH: &str = "switch";
 /// A host's device on the switch, and the one to the router.
 const DIRECT: &str = "eth0";
 const ROUTED: &str = "routed";
-pub const TUN: &str = "/dev/net/tun";
 /// What may wait for the router while it has no processor: beyond that the kernel drops packets.
 const WAITING_PACKETS: u32 = 10_000;
 /// An interface with a limited rate sends two trains at once after a pause. With less, each late timer would lower its rate.
@@ -277,9 +277,8 @@ impl Place {
     /// A device to the router, in the namespace of this thread.
     fn open_router(&self, network: &Network) -> anyhow::Result<OwnedFd> {
         let flags = OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let device = open(TUN, flags, Mode::empty()).with_context(|| {
-            format!("{TUN} cannot be opened; a container needs `--device {TUN}`")
-        })?;
+        let device = open(TUN, flags, Mode::empty())
+            .map_err(|error| anyhow::anyhow!(without_tun(&error.into())))?;
         attach_tun(&device, ROUTED).with_context(|| format!("{TUN} makes no device"))?;
         accept_trains(&device).context("a TUN device without checksum offload")?;
         let set = || {

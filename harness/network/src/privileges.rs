@@ -11,9 +11,10 @@ use rustix::process::{getegid, geteuid};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 use synod_process::failure::usage;
 
-use crate::hosts::TUN;
 use crate::kernel::unshare;
 use crate::netlink::Netlink;
+
+pub(crate) const TUN: &str = "/dev/net/tun";
 
 /// Settings that forbid an unprivileged user namespaces, what they are then, and how to allow them.
 const SETTINGS: [(&str, &str, &str); 3] = [
@@ -72,11 +73,16 @@ pub fn obstacle() -> Option<&'static str> {
 pub fn obstacle_of_router() -> Option<String> {
     GAINED.get()?;
     let error = File::options().read(true).write(true).open(TUN).err()?;
+    Some(without_tun(&error))
+}
+
+/// Why the device for the router was not opened, and what would help.
+pub(crate) fn without_tun(error: &std::io::Error) -> String {
     let remedy = match error.kind() {
         ErrorKind::PermissionDenied => "sudo chmod 666 /dev/net/tun, as most systems have it",
         _ => "sudo modprobe tun; a container needs `--device /dev/net/tun`",
     };
-    Some(format!("{TUN} cannot be opened ({error}): {remedy}"))
+    format!("{TUN} cannot be opened ({error}): {remedy}")
 }
 
 /// Fails if this process cannot make hosts.
