@@ -27,7 +27,6 @@ import time
 
 sys.dont_write_bytecode = True
 from endings import clean_up_on_signals
-from runs import ADAPTER_CLIENTS_MAX
 
 # The name in the table, and what `synod run` needs for it.
 SYSTEMS = {
@@ -37,6 +36,8 @@ SYSTEMS = {
     "etcd": ("etcd", ["--system", "etcd"]),
     "redis": ("one Redis", None),
 }
+# The adapter of etcd runs no more clients than this.
+ADAPTER_CLIENTS_MAX = 64
 PAYLOAD_BYTES = 128
 SPARE_S = 120
 # Without --programs, a run may have to build its baseline first.

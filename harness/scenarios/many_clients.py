@@ -5,7 +5,7 @@ import math
 import os
 import pathlib
 
-from runs import ADAPTER_CLIENTS_MAX, SYNOD, at_least, at_most, client_cpu, cpu, median, own_connections, p99, quota_pauses, ratios, summary, throughput
+from runs import SYNOD, at_least, at_most, client_cpu, cpu, median, own_connections, p99, quota_pauses, ratios, summary, throughput
 
 ETCD = ("etcd", None)
 
@@ -17,7 +17,8 @@ def shared_connections(clients, outstanding):
 def many_clients(runs, flags=own_connections):
     """Each client has its own connections, as if it were a process of its own, or they share a few, as the library has them do."""
     times = {"seconds": 3, "warmup": 1}
-    loads = {SYNOD: flags(256, 256), ETCD: flags(ADAPTER_CLIENTS_MAX, 256)}
+    # The adapter of etcd has no 256 clients, and etcd is faster with three than with the 64 that it has at most.
+    loads = {SYNOD: flags(256, 256), ETCD: own_connections(3, 256)}
     synod, etcd = runs.in_turns([functools.partial(runs.run, load, subject, **times) for subject, load in loads.items()])
     (fewer,) = runs.several(flags(64, 256), **times)
     (more,) = runs.several(flags(1024, 1024), **times)
@@ -26,7 +27,7 @@ def many_clients(runs, flags=own_connections):
     return {
         "256 x 1: packets per command": at_most(2.3, packets / synod[0]["acknowledged"]),
         "256 x 1: commands/s": at_least(60_000, median(synod, throughput)),
-        "256 x 1: commands/s / etcd with 64 x 4": at_least(8, median(synod, throughput) / median(etcd, throughput)),
+        "256 x 1: commands/s / etcd, 3 clients": at_least(8, median(synod, throughput) / median(etcd, throughput)),
         "256 x 1: replica CPU per command, us": at_most(15, median(synod, cpu)),
         "256 x 1: client CPU per command, us": at_most(12, median(synod, client_cpu)),
         "64 x 4: commands/s": at_least(110_000, median(fewer, throughput)),

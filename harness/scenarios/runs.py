@@ -14,8 +14,6 @@ LIBRARIES = ("raft-rs", "openraft", "omnipaxos")
 SYNOD = ("synod", "quic")
 TCP = ("raft-rs", "tcp")
 TLS = ("raft-rs", "tls")
-# The adapter of etcd runs no more clients than this.
-ADAPTER_CLIENTS_MAX = 64
 # A run that takes so much longer than its load has failed.
 SPARE_S = 600
 # A run that the hypervisor has disturbed is repeated for so long at most.
