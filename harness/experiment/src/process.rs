@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
+use serde::Serialize;
 use synod_cluster::answer::skip_to_mark;
 use synod_cluster::host::Host;
 use synod_node::stop::TERMINATE_MAX;
@@ -166,10 +167,11 @@ impl Process {
             .with_context(|| format!("{}: its output cannot be read", self.name))
     }
 
-    /// Sends a line to its stdin.
-    pub async fn send(&mut self, line: &str) -> anyhow::Result<()> {
-        let sent = self.stdin.write_all(format!("{line}\n").as_bytes()).await;
-        sent.with_context(|| format!("{}: does not listen", self.name))
+    /// Sends a line of JSON to its stdin. A process that has ended misses it, which is no error here: its output may still hold a
+    /// result, and [`Process::end`] knows a better reason than a broken pipe.
+    pub async fn send(&mut self, order: impl Serialize) {
+        let line = serde_json::to_string(&order).expect("an order is plain data") + "\n";
+        let _ = self.stdin.write_all(line.as_bytes()).await;
     }
 
     /// Why the process ended, once it did.

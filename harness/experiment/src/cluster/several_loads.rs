@@ -87,10 +87,6 @@ async fn event(part: &mut Part) -> anyhow::Result<Event> {
     }
 }
 
-async fn order(part: &mut Part, order: Order) -> anyhow::Result<()> {
-    part.process.send(&serde_json::to_string(&order)?).await
-}
-
 /// Sets the same start on every machine's own clock. Returns how exactly that is known.
 async fn begin_together(parts: &mut [Part]) -> anyhow::Result<Duration> {
     for part in &mut *parts {
@@ -105,7 +101,7 @@ async fn begin_together(parts: &mut [Part]) -> anyhow::Result<Duration> {
     let mut uncertainty = Duration::ZERO;
     for (part, (offset_ns, uncertain)) in parts.iter_mut().zip(offsets) {
         let at_ns = u64::try_from(start_ns + offset_ns).unwrap_or(0);
-        order(part, Order::Start { at_ns }).await?;
+        part.process.send(Order::Start { at_ns }).await;
         uncertainty = uncertainty.max(uncertain);
     }
     Ok(uncertainty)
@@ -117,7 +113,7 @@ async fn offset(part: &mut Part, origin: Instant) -> anyhow::Result<(i128, Durat
     let mut best: Option<(i128, Duration)> = None;
     for _ in 0..CLOCK_EXCHANGES {
         let before = origin.elapsed();
-        order(part, Order::Clock).await?;
+        part.process.send(Order::Clock).await;
         let now_ns = loop {
             if let Event::Clock { now_ns } = event(part).await? {
                 break now_ns;
@@ -319,10 +315,7 @@ async fn relay(
                     return;
                 }
             }
-            Some(next) = orders.recv() => {
-                // If it ended, its end is about to be read.
-                let _ = order(&mut part, next).await;
-            }
+            Some(next) = orders.recv() => part.process.send(next).await,
         }
     }
 }

@@ -58,7 +58,7 @@ async fn follow(
             heard = interrupted(), if ended_by.is_none() => {
                 let Interrupted(word) = heard?;
                 progress.step(&format!("{word}: waiting for what is under way"));
-                process.send(&serde_json::to_string(&Order::Stop)?).await?;
+                process.send(Order::Stop).await;
                 ended_by = Some(word);
                 continue;
             }
@@ -72,12 +72,10 @@ async fn follow(
         };
         show(&event, progress);
         match event {
-            Event::Connected => process.send(&serde_json::to_string(&Order::Clock)?).await?,
+            Event::Connected => process.send(Order::Clock).await,
             Event::Clock { now_ns } => {
                 let at_ns = now_ns + AHEAD_NS;
-                process
-                    .send(&serde_json::to_string(&Order::Start { at_ns })?)
-                    .await?;
+                process.send(Order::Start { at_ns }).await;
             }
             Event::Result(load) => break *load,
             Event::WindowNear | Event::WindowStart | Event::Progress { .. } | Event::WindowEnd => {}
@@ -157,5 +155,23 @@ mod tests {
         let mut process = Process::asleep(folder.path());
         let ended = follow(&mut process, Duration::from_millis(1), &Progress::new()).await;
         assert!(ended.is_err_and(|error| error.to_string().contains("said nothing")));
+    }
+
+    #[tokio::test]
+    async fn a_load_that_dies_before_its_order_is_told_by_its_end() {
+        let folder = tempfile::tempdir().unwrap();
+        let connected = serde_json::to_string(&Event::Connected).unwrap();
+        let script = r#"exec <&-; echo "$0"; echo last words >&2; kill -9 $$"#;
+        let process = Process::launch(Launch {
+            program: "sh".as_ref(),
+            name: "the load",
+            arguments: &["-c", script, &connected].map(str::to_owned),
+            directory: None,
+            log: &folder.path().join("log"),
+            logs_stdout: false,
+        });
+        let ended = follow(&mut process.unwrap(), SILENCE_MAX, &Progress::new()).await;
+        let why = ended.expect_err("no result").to_string();
+        assert_eq!(why, "the load ended (signal 9): last words");
     }
 }
