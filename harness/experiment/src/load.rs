@@ -130,10 +130,10 @@ async fn offer(
     toml_file::write(&folder.join(names::CONFIGURATION), plan)?;
     let load = clients::play(plan, found, folder, progress).await?;
     let mut result = outcome::result(plan, found, machine, load);
-    if result.ok
-        && let Some(problem) = found.lacked_lease(plan).await
-    {
-        (result.ok, result.problems) = (false, vec![problem]);
+    let is_answered = result.incomplete.is_none() && result.failed == 0 && result.acknowledged > 0;
+    if is_answered && let Some(problem) = found.lacked_lease(plan).await {
+        result.ok = false;
+        result.problems.push(problem);
     }
     Ok(result)
 }
