@@ -54,7 +54,7 @@ pub use load_process::{EXIT_MAX, LoadProcess, Position, SILENCE_MAX, next_event,
 const READY_MAX: Duration = Duration::from_secs(60);
 /// Replies may be this late while a machine is fully loaded.
 const STATUS_MAX: Duration = Duration::from_secs(5);
-/// How long killed replicas may keep their simulated disks from being unmounted.
+/// How long the removal of the data waits for killed replicas.
 const KILLED_MAX: Duration = Duration::from_secs(5);
 
 /// Members that run and were not stopped, so that they can be asked.
@@ -89,20 +89,23 @@ pub struct Cluster<'a> {
 }
 
 impl Drop for Cluster<'_> {
-    /// Simulated disks go right after this, and leave their files behind only if nobody has any open.
+    /// The data goes right after this. A replica that is still dying could make a file in a folder that is being removed, or keep a
+    /// simulated disk from being unmounted.
     fn drop(&mut self) {
-        if self.site.power.is_some() {
-            // Nothing ends while it writes to a frozen disk.
-            if self.plan.faults.iter().any(Fault::freezes_disks) {
-                for id in self.ids() {
-                    // It fails where nothing is frozen.
-                    let _ = self.freeze(&[id], false);
-                }
+        // Nothing ends while it writes to a frozen disk.
+        if self.plan.faults.iter().any(Fault::freezes_disks) {
+            for id in self.ids() {
+                // It fails where nothing is frozen.
+                let _ = self.freeze(&[id], false);
             }
-            let deadline = Instant::now() + KILLED_MAX;
-            for running in self.members.values_mut() {
-                running.process.kill_blocking(deadline);
-            }
+        }
+        for running in self.members.values() {
+            // All at once, because one may wait for its disk. It fails for those that have ended.
+            let _ = running.process.kill();
+        }
+        let deadline = Instant::now() + KILLED_MAX;
+        for running in self.members.values_mut() {
+            running.process.reap_blocking(deadline);
         }
     }
 }

@@ -204,10 +204,8 @@ impl Process {
         }
     }
 
-    /// SIGKILL, for callers that can't await its end. Blocks until then, or until the deadline.
-    pub fn kill_blocking(&mut self, deadline: Instant) {
-        // It fails only if the process has ended already.
-        let _ = self.child.start_kill();
+    /// For callers that can't await the end. Blocks until then, or until the deadline.
+    pub fn reap_blocking(&mut self, deadline: Instant) {
         while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < deadline {
             std::thread::sleep(END_POLL);
         }
