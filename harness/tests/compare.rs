@@ -214,11 +214,11 @@ fn a_profile_guided_baseline_is_refused_by_an_ordinary_build() {
 #[test]
 fn a_comparison_stops_if_its_baseline_is_replaced() {
     let scratch = directory();
-    // It is no replica, so its runs fail at once. Each start changes its file.
+    // It is no replica, so its runs fail at once. Each start changes its file, before the line for which it is killed.
     let description = r#"{"library": "raft 1", "settings": ""}"#;
     let program = write(
         &scratch.path().join("synod-baseline-raft-rs"),
-        &format!("#!/bin/sh\necho '{description}'\necho >> \"$0\"\n"),
+        &format!("#!/bin/sh\necho >> \"$0\"\necho '{description}'\n"),
     );
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("ours");
     let folder = text(scratch.path());

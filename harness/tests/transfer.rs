@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rustix::process::{Signal, WaitOptions, kill_process, waitpid};
+use rustix::process::{Signal, kill_process};
 use synod_engine::ids::ReplicaId;
 use synod_engine::wire::client::{ClientMessage, ServerMessage};
 use synod_node::metrics;
@@ -10,12 +10,6 @@ use synod_transport::RawClient;
 
 use crate::common::{Files, Replica, SMALL_SEGMENTS, block_on, directory, wait_until};
 use crate::fallbacks::configure;
-
-fn stand_still(replica: &Replica) {
-    kill_process(replica.id(), Signal::STOP).expect("our child");
-    // Its other threads run until one of them has taken the signal.
-    waitpid(Some(replica.id()), WaitOptions::UNTRACED).expect("our child");
-}
 
 /// A cluster of three whose replicas follow their leader closely.
 fn cluster(files: &Files) -> BTreeMap<u8, Replica> {
@@ -62,7 +56,7 @@ fn a_leader_that_stands_still_is_not_waited_for_once_another_one_leads() {
     ));
     let replicas = cluster(&files);
     let leader = files.leader();
-    stand_still(&replicas[&leader]);
+    replicas[&leader].stand_still();
     // The new leader may not have heard yet that the last follower could take over.
     let asked = files.admin(&["transfer", "--dry-run"]);
     assert!(matches!(asked.code, Some(0 | 1)), "{}", asked.stderr);
@@ -82,13 +76,13 @@ fn a_leader_that_stands_still_during_its_handover_does_not_hide_its_successor() 
     wait_until("it could not lead", || {
         files.admin(&transfer).code == Some(0)
     });
-    stand_still(&replicas[&next]);
+    replicas[&next].stand_still();
     let (asked, is_seen) = std::thread::scope(|scope| {
         let asking = scope.spawn(|| files.admin(&transfer[..3]));
         wait_until("the handover does not begin", || {
             asking.is_finished() || files.counter(leader, metrics::TRANSFERS) > Some(0)
         });
-        stand_still(&replicas[&leader]);
+        replicas[&leader].stand_still();
         kill_process(replicas[&next].id(), Signal::CONT).expect("our child");
         let is_seen = files.leader() == next && !asking.is_finished();
         (asking.join().expect("no panic"), is_seen)
@@ -182,7 +176,7 @@ fn a_leader_that_ends_tries_a_second_successor() {
     let leader = files.leader();
     let first = files.admin(&["transfer", "--dry-run", "--json"]).json()["to"].as_u64();
     let first = first.expect("a successor") as u8;
-    stand_still(&replicas[&first]);
+    replicas[&first].stand_still();
     assert_eq!(replicas.remove(&leader).expect("it runs").stop(), Some(0));
     let log = std::fs::read_to_string(files.log(leader)).expect("a log");
     let told = format!("replica {} takes over", 6 - leader - first);

@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use synod_engine::ids::ClusterId;
 use synod_engine::metrics::Metric;
 use synod_engine::wire::client::ReplicaStatus;
@@ -98,7 +99,7 @@ impl Finished {
         !problems.is_empty() && problems.iter().all(late)
     }
 
-    /// For an open loop, which any pause of the machine can make late.
+    /// For a short measurement, which any pause of the machine can spoil.
     pub fn assert_ok_or_late(&self) {
         let expected = i32::from(self.is_only_late());
         assert_eq!(self.code, Some(expected), "{}", self.stderr);
@@ -441,8 +442,15 @@ pub struct Replica {
 }
 
 impl Replica {
-    pub fn id(&self) -> rustix::process::Pid {
-        rustix::process::Pid::from_child(&self.child)
+    pub fn id(&self) -> Pid {
+        Pid::from_child(&self.child)
+    }
+
+    /// SIGSTOP; returns when it has taken effect.
+    pub fn stand_still(&self) {
+        kill_process(self.id(), Signal::STOP).expect("our child");
+        // Its other threads run until one of them has taken the signal.
+        waitpid(Some(self.id()), WaitOptions::UNTRACED).expect("our child");
     }
 
     /// Waits until it ends by itself; returns the exit code.
@@ -452,8 +460,7 @@ impl Replica {
 
     /// SIGTERM; returns the exit code.
     pub fn stop(mut self) -> Option<i32> {
-        let id = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(id, rustix::process::Signal::TERM).expect("our child");
+        kill_process(self.id(), Signal::TERM).expect("our child");
         wait(&mut self.child, &["replica"])
     }
 }

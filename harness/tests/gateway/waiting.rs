@@ -71,7 +71,7 @@ fn a_write_that_has_waited_for_a_session_is_not_sent_after_its_deadline() {
     let gateway = Gateway::start(&files, &[]);
     // The first and the ninth connection share a session, which is not open yet.
     let mut clients: Vec<_> = (0..9).map(|_| gateway.client()).collect();
-    kill_process(replicas[&1].id(), Signal::STOP).expect("our child");
+    replicas[&1].stand_still();
     let set = redis::cmd("SET").arg("a").arg(1).get_packed_command();
     for at in [0, 8] {
         clients[at].send_packed_command(&set).expect("sent");
@@ -111,7 +111,7 @@ fn a_write_that_finds_its_session_full_of_unanswered_ones_is_not_called_uncertai
         codes.collect()
     };
     wait_until("the session does not open", || codes().len() < 64);
-    kill_process(replicas[&1].id(), Signal::STOP).expect("our child");
+    replicas[&1].stand_still();
     // Five rounds have more than the 64 MiB that a session holds.
     (0..5).for_each(|_| drop(codes()));
     let last = codes();
