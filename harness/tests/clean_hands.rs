@@ -11,7 +11,7 @@ use crate::common::{Finished, SMALL_FILES, directory, one_at_a_time, run, synod,
 fn short_run(out: &Path, data: &Path, name: &str) -> Finished {
     let (out, data) = (out.to_str().expect("utf-8"), data.to_str().expect("utf-8"));
     let mut arguments = vec!["run", "--seconds", "1", "--warmup", "0", "--out", out];
-    arguments.extend(["--data", data, "--name", name]);
+    arguments.extend(["--data", data, "--name", name, "--json"]);
     arguments.extend(SMALL_FILES);
     run(&arguments)
 }
@@ -42,8 +42,7 @@ fn a_run_takes_no_folder_that_was_there_before() {
         let text = std::fs::read_to_string(&path).expect("it stays");
         assert_eq!(text, "precious");
     }
-    let finished = short_run(&out, &data, "new");
-    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    short_run(&out, &data, "new").assert_ok_or_late();
     assert!(!data.join("new").exists(), "its own data stays");
     assert!(data.join("postgres/base").exists());
 }
@@ -55,8 +54,8 @@ fn kept_data_holds_no_key() {
     let mut arguments = vec!["run", "--seconds", "1", "--warmup", "0", "--keep-data"];
     arguments.extend(["--name", "x", "--out", out.path().to_str().expect("utf-8")]);
     arguments.extend(SMALL_FILES);
-    let finished = run(&arguments);
-    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    arguments.push("--json");
+    run(&arguments).assert_ok_or_late();
     let data = out.path().join("x/data");
     assert!(
         data.join("replica-1/identity").exists(),

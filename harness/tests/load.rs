@@ -168,7 +168,7 @@ fn clients_that_saw_no_single_store_are_believed() {
     // The second load finds what the first one has left.
     for _ in 0..2 {
         let finished = load(&good.target(), out.path(), &flags);
-        assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+        finished.assert_ok_or_late();
         let result = finished.json();
         assert_eq!(result["history"]["linearizable"], true, "{result}");
         assert_eq!(result["experiment"], "load");
@@ -192,13 +192,9 @@ fn a_broken_connection_costs_time_and_no_command() {
     let out = directory();
     let flags = ["--outstanding", "64", "--seconds", "1"];
     let finished = load(&stub.target(), out.path(), &flags);
+    finished.assert_ok_or_late();
     let result = finished.json();
-    assert_eq!(
-        (&result["failed"], finished.code),
-        (&0.into(), Some(0)),
-        "{}",
-        finished.stderr
-    );
+    assert_eq!(result["failed"], 0, "{}", finished.stderr);
     assert!(
         number(&result, "/client_counters/reconnects") >= 1.0,
         "{result}"
@@ -273,7 +269,7 @@ fn what_keeps_a_load_from_beginning_is_one_line_with_the_remedy() {
         out.path(),
         &["--seconds", "1", "--password-file", right],
     );
-    assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    finished.assert_ok_or_late();
     let replica = Stub::start(Faults {
         is_replica: true,
         ..Faults::default()

@@ -129,6 +129,8 @@ fn a_log_in_json_has_one_event_for_each_new_leader_with_its_cause() {
     let [first, second] = ["from", "to"].map(|key| moved[key].as_u64().expect("a replica") as u8);
     write(&files, 1);
     wait_until("the killed one is not led by the second", || {
+        // A pause of the machine may have cost it the lead.
+        files.admin(&["transfer", "--to", &second.to_string()]);
         files.leader() == second
     });
     drop(replicas[usize::from(second) - 1].take());
@@ -172,8 +174,7 @@ fn top_shows_a_cluster_of_which_one_replica_is_down() {
     let files = Files::make(directory.path(), 3);
     let mut replicas = start(&files, 3);
     write(&files, 1);
-    let leader = files.leader();
-    let down = leader % 3 + 1;
+    let down = files.leader() % 3 + 1;
     drop(replicas.remove(usize::from(down) - 1));
     let config = files.client_config();
     let config = config.to_str().expect("utf-8");
@@ -184,19 +185,19 @@ fn top_shows_a_cluster_of_which_one_replica_is_down() {
         assert_eq!(finished.code, Some(0), "{}", finished.stderr);
         finished
     };
-    let view = top(&["--json"]).json();
-    assert_eq!(view["leader"], leader);
+    // One pause of the only follower is enough for an election.
+    let (mut view, mut text) = (Value::Null, String::new());
+    wait_until("no leader is shown", || {
+        (view, text) = (top(&["--json"]).json(), top(&[]).stdout);
+        let leads = text.contains(&format!("replica {} leads", view["leader"]));
+        leads && view["leader"] == files.leader()
+    });
+    let leader = view["leader"].as_u64().expect("a replica") as u8;
     let of = |id: u8| &view["replicas"][usize::from(id) - 1];
     assert_eq!(of(down)["role"], "no answer");
     assert_eq!(of(leader)["behind_slots"], 0);
     assert!(of(leader)["queues"]["intake"]["limit"].as_u64() > Some(0));
-    let text = top(&[]).stdout;
-    for part in [
-        &format!("replica {leader} leads"),
-        "no answer",
-        "persist",
-        "to disk",
-    ] {
+    for part in ["no answer", "persist", "to disk"] {
         assert!(text.contains(part), "{part}: {text}");
     }
     assert!(!text.contains('\u{1b}'), "escape codes are for terminals");

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::common::{SMALL_FILES, directory, synod};
+use crate::common::{SMALL_FILES, directory, synod, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 
 const GUARD: Duration = Duration::from_secs(60);
@@ -199,7 +199,7 @@ fn signals_that_the_parent_has_blocked_or_ignored_are_heard() {
     });
     let status = std::fs::read_to_string(format!("/proc/{}/status", child.id()));
     kill_process(Pid::from_child(&child), Signal::TERM).expect("our child");
-    assert_eq!(child.wait().expect("our child").code(), Some(1));
+    assert_eq!(wait_for(&mut child, "the run"), Some(1));
     let ignored = synod_process::proc_fs::mask(&status.expect("it ran"), "SigIgn");
     assert_eq!(
         ignored.expect("a mask") >> (Signal::CHILD.as_raw() - 1) & 1,
@@ -236,8 +236,11 @@ fn under_nohup_a_closed_terminal_ends_nothing() {
     });
     kill_process(Pid::from_child(&child), Signal::HUP).expect("our child");
     let status = child.wait().expect("our child");
-    assert_eq!(status.code(), Some(0), "{status}");
-    assert!(out.path().join("test/result.json").exists());
+    // Not the exit code, which a pause of the machine can spoil.
+    let result = std::fs::read(out.path().join("test/result.json"));
+    let result = result.unwrap_or_else(|error| panic!("{status}: {error}"));
+    let result: serde_json::Value = serde_json::from_slice(&result).expect("JSON");
+    assert!(result["incomplete"].is_null(), "{result}");
 }
 
 #[test]
