@@ -409,5 +409,5 @@ how long no command was answered and when throughput and p99 were back to normal
 the kernel: only `power-cut` tests the syncs.\n\
 \n\
 Every run is checked from the disks: each acknowledged command was executed exactly once, with the answer that its client\n\
-got, and all replicas hold the same state. Exit codes: 0 all is well, 1 a check or the run failed, 2 wrong usage, 3 a disk\n\
-is full or failed.";
+got, and all replicas hold the same state. What the logs have trimmed is known from a snapshot only, and is counted apart.\n\
+Exit codes: 0 all is well, 1 a check or the run failed, 2 wrong usage, 3 a disk is full or failed.";
