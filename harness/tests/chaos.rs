@@ -1,8 +1,13 @@
 //! `synod chaos` with real processes, and its verdict on histories that it did not record.
 
+use std::io::{BufRead, BufReader};
 use std::path::Path;
+use std::process::{Command, Stdio};
 
-use crate::common::{Finished, directory, run};
+use rustix::process::{Signal, kill_process};
+
+use crate::common::{Finished, directory, run, synod, wait_until};
+use crate::generator::process_of;
 
 /// Every file of a result, and the history among them.
 const FILES: [&str; 6] = [
@@ -148,6 +153,60 @@ fn who_stays_away_beyond_the_trim_floor_comes_back_by_a_snapshot() {
     for key in ["lost", "duplicated", "disordered", "diverged"] {
         assert_eq!(result[key], 0, "{key}: {}", finished.stderr);
     }
+}
+
+/// The control of that account. The replicas agree with each other in the end and have trimmed their logs, so only the sessions
+/// in the snapshot can tell how many commands are gone.
+#[test]
+#[ignore = "needs a machine that keeps to a schedule; see CONTRIBUTING.md"]
+fn disks_that_all_went_back_in_time_have_lost_what_came_since() {
+    let out = directory();
+    let (data, earlier) = (out.path().join("test/data"), out.path().join("earlier"));
+    // This seed kills all replicas after 5.9 s, and does nothing else.
+    let flags =
+        "chaos --faults kill-all --seconds 10 --seed 2 --network loopback --json --name test";
+    let mut command = synod();
+    command.args(flags.split(' ')).arg("--out").arg(out.path());
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("the binary starts");
+    let mut lines = BufReader::new(child.stderr.take().expect("piped")).lines();
+    let mut stop_after = |second: &str| {
+        let is_it = |line: &String| line.trim_start().starts_with(second);
+        assert!(lines.by_ref().map_while(Result::ok).any(|it| is_it(&it)));
+        let replicas = [1, 2, 3].map(|id| process_of(out.path(), &format!("replica-{id}.toml")));
+        for replica in replicas {
+            kill_process(replica, Signal::STOP).expect("it is of our run");
+            let status = format!("/proc/{}/status", replica.as_raw_nonzero());
+            let stands = || std::fs::read_to_string(&status).is_ok_and(|it| it.contains("stopped"));
+            wait_until("a replica does not stop", stands);
+        }
+        replicas
+    };
+    let replicas = stop_after("1 s");
+    let copied = Command::new("cp")
+        .arg("-a")
+        .args([&data, &earlier])
+        .status();
+    assert!(copied.expect("cp starts").success());
+    for replica in replicas {
+        kill_process(replica, Signal::CONT).expect("it is of our run");
+    }
+    // They stand still until they are killed.
+    stop_after("4 s");
+    for name in ["replica-1", "replica-2", "replica-3"] {
+        std::fs::rename(data.join(name), out.path().join(name)).expect("moved");
+        std::fs::rename(earlier.join(name), data.join(name)).expect("moved");
+    }
+    let said: Vec<String> = lines.map_while(Result::ok).collect();
+    let output = child.wait_with_output().expect("our child");
+    assert_eq!(output.status.code(), Some(1), "{said:#?}");
+    let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("a result");
+    let counted = |key: &str| result["verification"][key].as_u64().expect("a number");
+    assert!(counted("from_slot") > 1, "nothing was trimmed: {said:#?}");
+    let found = counted("commands_vouched") + counted("commands_executed");
+    let lost = result["lost"].as_u64().expect("a number");
+    assert!(lost > 0, "{said:#?}");
+    assert_eq!(result["acknowledged"], found + lost, "{said:#?}");
 }
 
 /// A snapshot may come just before the replica ends, and then covers all records.

@@ -13,7 +13,7 @@ const STOPPED: Duration = Duration::from_millis(800);
 const LINE: &str = "the load process did not run for ";
 
 /// The process that has this file of the run with results in `out`.
-fn process_of(out: &Path, file: &str) -> Pid {
+pub fn process_of(out: &Path, file: &str) -> Pid {
     let config = out.join("test").join(file);
     let config = config.to_str().expect("utf-8");
     let mut processes = std::fs::read_dir("/proc").expect("proc is mounted");
