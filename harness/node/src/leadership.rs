@@ -109,6 +109,8 @@ pub async fn change_members(
     loop {
         let leader = find_leader(client, until).await?;
         let asked = tokio::select! {
+            // An answer that is there counts: it may say that the change has begun.
+            biased;
             asked = client.change_members(leader, change) => asked,
             () = replaced(client, leader) => continue,
         };
