@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use synod_node::metrics;
 
-use crate::common::{Files, directory, run, run_with_input};
+use crate::common::{Files, directory, run, run_with_input, wait_until};
 
 fn every_way_to_read_finds(files: &Files, colour: &str) {
     for consistency in ["quorum", "lease", "follower", "stale", "log"] {
@@ -194,7 +194,10 @@ fn visitors_leave_no_sessions_behind_and_a_quiet_one_goes_on() {
     }
     let counter = |metric| files.counter(1, metric).expect("it answers");
     assert_eq!(counter(metrics::SESSIONS_OPENED), VISITORS + 1);
-    assert_eq!(counter(metrics::SESSIONS_CLOSED), VISITORS);
+    // A visitor does not wait long for the disk when it leaves.
+    wait_until("a session stays", || {
+        counter(metrics::SESSIONS_CLOSED) == VISITORS
+    });
     assert_eq!(counter(metrics::SESSIONS), 1);
     assert_eq!(ask("get a"), "1");
     drop(input);

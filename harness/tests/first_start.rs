@@ -5,7 +5,7 @@ use std::process::Command;
 
 use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
 
-use crate::common::{Files, directory, run};
+use crate::common::{Files, directory, run, wait_until};
 
 #[test]
 fn an_address_for_metrics_is_tried_before_the_directory_is_made() {
@@ -28,13 +28,16 @@ fn a_log_that_meets_a_limit_on_file_sizes_stops_its_replica_with_the_remedy() {
         let directory = directory();
         let files = Files::make(directory.path(), 1);
         files.configure("[storage]\nsegment_bytes = 4194304\n");
-        let replica = files.start(1, true);
+        let mut replica = files.start(1, true);
         let limit = Rlimit {
             current: Some(bytes),
             maximum: getrlimit(Resource::Fsize).maximum,
         };
         prlimit(Some(replica.id()), Resource::Fsize, limit).expect("our child");
-        files.client(&["--deadline-ms", "500", "put", "key", &"v".repeat(20_000)]);
+        wait_until("it goes on", || {
+            files.client(&["--deadline-ms", "500", "put", "key", &"v".repeat(20_000)]);
+            replica.has_ended()
+        });
         assert_eq!(replica.ended(), Some(3));
         let said = std::fs::read_to_string(files.log(1)).expect("a log");
         assert!(said.contains("raise `ulimit -f`"), "{said}");

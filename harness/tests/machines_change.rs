@@ -405,9 +405,15 @@ fn a_replacement_by_a_member_adds_a_replica_if_it_is_repeated_with_room_for_one(
 #[test]
 fn a_dry_replacement_by_a_member_judges_the_removal() {
     let lab = Lab::up(&["a", "b"]);
-    let plan = lab.done(&["replace", "a", "b", "--dry-run"]).stdout;
+    // While the disk of the other one stalls, the removal is rightly refused.
+    let mut plan = None;
+    wait_until("it is refused", || {
+        let asked = lab.cluster(&["replace", "a", "b", "--dry-run"]);
+        plan = (asked.code == Some(0)).then_some(asked.stdout);
+        plan.is_some()
+    });
     let expected = "host b has replica 2 already\nhost a would lose replica 1\n";
-    assert_eq!(plan, expected);
+    assert_eq!(plan.as_deref(), Some(expected));
     lab.done(&["down"]);
 }
 

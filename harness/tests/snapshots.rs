@@ -124,9 +124,11 @@ fn a_damaged_snapshot_is_told_and_the_older_one_is_used() {
     flip(&newest, 9_000);
 
     let replica = files.start(1, false);
+    // The log is written by a thread of its own.
+    wait_until("nothing is told", || log_of(&files, 1).contains("damaged"));
     let log = log_of(&files, 1);
     let line = log.lines().find(|line| line.contains("damaged"));
-    let line = line.unwrap_or_else(|| panic!("nothing is told: {log}"));
+    let line = line.expect("it was waited for");
     for part in [newest.to_str().expect("utf-8"), "offset", "is tried"] {
         assert!(line.contains(part), "`{line}` lacks `{part}`");
     }
@@ -162,9 +164,9 @@ fn snapshots_of_others_and_of_other_versions_are_told_and_left_alone() {
     newer_version.write_all_at(&[77], 8).expect("writable");
 
     let replica = files.start(1, false);
-    let log = log_of(&files, 1);
     for part in [foreign.to_str().expect("utf-8"), "format version 77"] {
-        assert!(log.contains(part), "`{part}` is not told: {log}");
+        let is_told = || log_of(&files, 1).contains(part);
+        wait_until(&format!("`{part}` is not told"), is_told);
     }
     assert_eq!(number_of(&files, 10_015 % 16), "10015");
     drop(replica);

@@ -453,6 +453,10 @@ impl Replica {
         waitpid(Some(self.id()), WaitOptions::UNTRACED).expect("our child");
     }
 
+    pub fn has_ended(&mut self) -> bool {
+        self.child.try_wait().expect("our child").is_some()
+    }
+
     /// Waits until it ends by itself; returns the exit code.
     pub fn ended(mut self) -> Option<i32> {
         wait(&mut self.child, &["replica"])
