@@ -16,6 +16,7 @@ mod client;
 mod clusters;
 mod combinations;
 mod compare;
+mod deaths;
 mod dependencies;
 mod disks;
 mod door;

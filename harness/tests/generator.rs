@@ -10,6 +10,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use synod_records::timeline::Timeline;
 
 const STOPPED: Duration = Duration::from_millis(800);
+/// It is told when the first second of the window is over.
+pub const FIRST_SECOND: &str = " measured ";
 const LINE: &str = "the load process did not run for ";
 
 /// The process that has this file of the run with results in `out`.
@@ -39,28 +41,31 @@ fn arguments<'a>(load: &[&'a str], out: &'a str) -> Vec<&'a str> {
 /// A run in whose window `disturb` is called with the folder of its results.
 fn disturbed(load: &[&str], disturb: impl FnOnce(&Path)) -> Finished {
     let out = directory();
+    let arguments = arguments(load, out.path().to_str().expect("utf-8"));
+    let finished = disturbed_at(FIRST_SECOND, &arguments, |_| disturb(out.path()));
+    let is_kept = out.path().join("test/result.json").exists();
+    assert!(is_kept, "{}", finished.stderr);
+    finished
+}
+
+/// Calls `disturb` with the id of the process when that prints `cue`, if it ever does.
+pub fn disturbed_at(cue: &str, arguments: &[&str], disturb: impl FnOnce(u32)) -> Finished {
     let mut child = synod()
-        .args(arguments(load, out.path().to_str().expect("utf-8")))
+        .args(arguments)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .expect("the binary starts");
     let lines = BufReader::new(child.stderr.take().expect("piped")).lines();
-    let mut lines = lines.map_while(Result::ok);
-    let mut stderr = String::new();
-    // The first second of the window is over when it is told, and two are left.
-    for line in lines.by_ref() {
+    let (mut stderr, mut disturb) = (String::new(), Some(disturb));
+    for line in lines.map_while(Result::ok) {
         stderr.push_str(&format!("{line}\n"));
-        if line.contains(" measured ") {
-            break;
+        if let Some(disturb) = disturb.take_if(|_| line.contains(cue)) {
+            disturb(child.id());
         }
     }
-    assert!(stderr.contains(" measured "), "{stderr}");
-    disturb(out.path());
-    stderr.extend(lines.map(|line| format!("{line}\n")));
     let output = child.wait_with_output().expect("our child");
-    assert!(out.path().join("test/result.json").exists(), "{stderr}");
     Finished {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout).expect("utf-8"),

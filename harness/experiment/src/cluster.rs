@@ -32,6 +32,7 @@ use synod_engine::ids::{ReplicaId, ReplicaSet};
 use synod_network::host::Host;
 use synod_network::hosts::Hosts as NetworkHosts;
 use synod_node::client_file::client_config;
+use synod_process::failure::describe;
 use synod_process::progress::Progress;
 use synod_records::power_cut::Loss;
 use synod_transport::Client;
@@ -235,6 +236,14 @@ impl<'a> Cluster<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Why something failed with `error`. The end of a member says more than the complaint of whoever missed it.
+    pub async fn cause(&mut self, error: anyhow::Error) -> anyhow::Error {
+        match self.check().await {
+            Err(end) if !describe(&error).contains(&describe(&end)) => end,
+            Ok(()) | Err(_) => error,
+        }
     }
 
     /// Sends to all before any is waited for.

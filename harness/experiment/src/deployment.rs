@@ -117,8 +117,12 @@ impl<'a> Deployment<'a> {
                 power,
                 ..Site::default()
             };
-            let mut cluster = Cluster::start(plan, layout, site).await?;
-            work(&mut cluster, &mut links).await
+            let done = match Cluster::start(plan, layout, site).await {
+                Ok(mut cluster) => explained(&mut cluster, &mut links, work).await,
+                Err(error) => Err(error),
+            };
+            // If the router has died, the kernel has ended all other processes of the network with it.
+            done.or_else(|error| links.report().and(Err(error)))
         })?;
         Ok(Deployed {
             done,
@@ -178,7 +182,7 @@ impl<'a> Deployment<'a> {
                 ..Site::default()
             };
             let mut cluster = Cluster::start(plan, layout, site).await?;
-            let done = work(&mut cluster, &mut links).await;
+            let done = explained(&mut cluster, &mut links, work).await;
             if done.is_err() && self.clients_inside {
                 self.progress.step("fetching what the disks have");
                 if let Err(error) = cluster.rescue(self.progress).await {
@@ -222,6 +226,18 @@ impl<'a> Deployment<'a> {
         let system = self.plan.subject.label();
         self.progress
             .step(&format!("starting {replicas} of {system}"));
+    }
+}
+
+/// Does `work`. If it fails, a member that has died is the reason.
+async fn explained<'a, T>(
+    cluster: &mut Cluster<'a>,
+    links: &mut Links,
+    work: impl AsyncFnOnce(&mut Cluster<'a>, &mut Links) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    match work(cluster, links).await {
+        Ok(done) => Ok(done),
+        Err(error) => Err(cluster.cause(error).await),
     }
 }
 

@@ -123,10 +123,18 @@ async fn measure(
         Some(_) => Ok(Conclusion::unchecked(load.read_back)),
     };
     // The run fails, but what it has measured is kept.
-    let conclusion = concluded.unwrap_or_else(|error| {
-        disk_failed |= error.is::<DiskFailed>();
-        load.incomplete = Some(describe(&error));
-        Conclusion::unchecked(load.read_back)
+    let mut conclusion = match concluded {
+        Ok(conclusion) => conclusion,
+        Err(error) => {
+            let error = cluster.cause(error).await;
+            disk_failed |= error.is::<DiskFailed>();
+            load.incomplete = Some(describe(&error));
+            Conclusion::unchecked(load.read_back)
+        }
+    };
+    let links = links.report().unwrap_or_else(|error| {
+        conclusion.complaints.push(describe(&error));
+        None
     });
     Ok(Measured {
         backend,
@@ -135,7 +143,7 @@ async fn measure(
         metrics,
         faults,
         conclusion,
-        links: links.report()?,
+        links,
         disk_failed,
     })
 }
@@ -194,20 +202,18 @@ impl Window {
         let mut load = cluster.start_load(progress)?;
         let reports = RefCell::default();
         let measured = run_window(cluster, links, &mut load, &reports, &mut watch, progress).await;
-        let disk_failed = measured
-            .as_ref()
-            .is_err_and(|error| error.downcast_ref::<DiskFailed>().is_some());
-        let (mut load, mut metrics) = match measured {
-            Ok(metrics) => (load.result().await?, metrics),
-            // What was measured up to here is kept, if the load can report it.
-            Err(error) => match load.stop(describe(&error)).await? {
-                Some(mut result) => {
-                    // Loads that had ended by then know nothing of it.
-                    result.incomplete.get_or_insert_with(|| describe(&error));
-                    (result, WindowMetrics::default())
-                }
-                None => return Err(error),
-            },
+        let (mut load, mut metrics, disk_failed) = match measured {
+            Ok(metrics) => (load.result().await?, metrics, false),
+            Err(error) => {
+                let error = cluster.cause(error).await;
+                // What was measured up to here is kept, if the load can report it.
+                let Some(mut result) = load.stop(describe(&error)).await else {
+                    return Err(error);
+                };
+                // Loads that had ended by then know nothing of it.
+                result.incomplete.get_or_insert_with(|| describe(&error));
+                (result, WindowMetrics::default(), error.is::<DiskFailed>())
+            }
         };
         if let (Some(generator), Some(witness)) = (&mut load.generator, witness) {
             let seen = witness.end();
@@ -253,6 +259,7 @@ async fn run_window(
     progress.begin_window();
     let (start, start_ns) = (tokio::time::Instant::now(), monotonic_ns());
     watch.start();
+    cluster.check().await?;
     let mut counters = WindowCounters::default();
     counters.begin(&cluster.statuses(&cluster.ids()).await?);
     let injector = Injector {

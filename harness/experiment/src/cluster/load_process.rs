@@ -84,19 +84,18 @@ impl LoadProcess {
         self.stop.is_some()
     }
 
-    /// Ends the load early. `None`: this load cannot be, and what it measured is gone.
-    pub async fn stop(&mut self, reason: String) -> anyhow::Result<Option<LoadResult>> {
+    /// Ends the load early. `None`: it cannot be stopped or has failed as well, and what it measured is gone. The first reason is
+    /// then the one to tell.
+    pub async fn stop(&mut self, reason: String) -> Option<LoadResult> {
         match (&self.stop, &self.follower) {
             // If it ended by itself meanwhile, its result is on its way; so it is if it was stopped before.
             (Some(stop), Some(_)) => drop(stop.try_send(reason)),
-            // It has measured everything. If it fails now, the first reason is the one to tell.
-            (None, Some(_)) if self.position == Position::After => {
-                return Ok(self.result().await.ok());
-            }
+            // It has measured everything.
+            (None, Some(_)) if self.position == Position::After => {}
             // Or its end is the reason.
-            (None, _) | (_, None) => return Ok(None),
+            (None, _) | (_, None) => return None,
         }
-        self.result().await.map(Some)
+        self.result().await.ok()
     }
 
     /// Waits until the load is at this position, or beyond it.

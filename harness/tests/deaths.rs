@@ -1,0 +1,64 @@
+//! A process that dies in a run is named with its end, rather than by whoever misses it first.
+
+use std::path::{Path, PathBuf};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::common::{Finished, SMALL_FILES, directory};
+use crate::generator::{FIRST_SECOND, disturbed_at, process_of};
+use crate::networks::children;
+
+/// A run in which one process is killed at `cue`. `victim` finds it by the folder of results or by the id of the run.
+fn killed_at(cue: &str, flags: &[&str], victim: fn(&Path, u32) -> Pid) -> Finished {
+    let out = directory();
+    let mut arguments = vec!["run", "--rate", "100", "--seconds", "20", "--name", "test"];
+    arguments.extend(["--out", out.path().to_str().expect("utf-8")]);
+    arguments.extend(SMALL_FILES.iter().chain(flags));
+    disturbed_at(cue, &arguments, |run| {
+        kill_process(victim(out.path(), run), Signal::KILL).expect("it is of our run");
+    })
+}
+
+fn replica_3(out: &Path, _: u32) -> Pid {
+    process_of(out, "replica-3.toml")
+}
+
+fn assert_told(finished: &Finished, end: &str) {
+    assert_eq!(finished.code, Some(1), "{}", finished.stderr);
+    assert!(finished.complaint().contains(end), "{}", finished.stderr);
+}
+
+#[test]
+fn a_replica_that_dies_in_the_warm_up_is_told_by_its_end() {
+    let finished = killed_at("warming up", &["--warmup", "2"], replica_3);
+    assert_told(&finished, "replica 3 ended (signal 9)");
+}
+
+#[test]
+fn a_replica_that_dies_before_a_fault_is_told_by_its_end() {
+    for fault in ["kill 3 at 4s for 1s", "isolate leader at 3s for 1s"] {
+        let flags = ["--warmup", "0", "--fault", fault];
+        let finished = killed_at(FIRST_SECOND, &flags, replica_3);
+        if !finished.lacks_hosts() {
+            assert_told(&finished, "replica 3 ended (signal 9)");
+        }
+    }
+}
+
+/// The kernel ends all other processes of its network with it.
+#[test]
+fn a_router_that_dies_is_told_and_nobody_else_is_blamed() {
+    let router = |_: &Path, run| {
+        let is_it = |child: &PathBuf| {
+            std::fs::read(child.join("cmdline")).is_ok_and(|line| line.ends_with(b"router\0"))
+        };
+        let router = children(run).into_iter().find(is_it).expect("a router");
+        let id = router.file_name().and_then(|id| id.to_str()?.parse().ok());
+        id.and_then(Pid::from_raw).expect("an id")
+    };
+    let flags = ["--warmup", "0", "--network", "ethernet"];
+    let finished = killed_at(FIRST_SECOND, &flags, router);
+    if !finished.lacks_hosts() {
+        assert_told(&finished, "the router has ended");
+    }
+}
