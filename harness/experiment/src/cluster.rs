@@ -366,7 +366,7 @@ impl<'a> Cluster<'a> {
         let is_ours = matches!(self.software, Software::Replicas);
         match self.member(id)?.terminate(is_ours).await? {
             None => Ok(()),
-            Some(why) => anyhow::bail!("replica {} did not end after SIGTERM: {why}", id.0),
+            Some(why) => anyhow::bail!("replica {} did not stop cleanly: {why}", id.0),
         }
     }
 

@@ -102,12 +102,14 @@ pub fn too_slow(max: Duration) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, why)
 }
 
-/// The last thing that a program said, which is why it failed.
+/// Why a program failed: the last thing that it said, and the signal if one has ended it.
 pub fn complaint(output: &Output) -> String {
     let errors = String::from_utf8_lossy(&output.stderr);
-    match errors.lines().last() {
-        Some(line) => one_line(line),
-        None => format!("it ended with {}", output.status),
+    let ended = format!("it ended with {}", output.status);
+    match (errors.lines().last().map(one_line), output.status.code()) {
+        (Some(line), Some(_)) => line,
+        (Some(line), None) => format!("{ended} after `{line}`"),
+        (None, _) => ended,
     }
 }
 
@@ -133,6 +135,16 @@ mod tests {
         assert_eq!(complaint(&ended), "why");
         let missing = output(&mut Command::new("no-such-program"), Stderr::Kept);
         assert!(missing.unwrap_err().to_string().contains("no-such-program"));
+    }
+
+    #[test]
+    fn a_killed_program_is_told_by_its_signal() {
+        let script = "echo measuring >&2; kill -9 $$";
+        let ended = output(Command::new("sh").args(["-c", script]), Stderr::Kept).unwrap();
+        assert_eq!(
+            complaint(&ended),
+            "it ended with signal: 9 (SIGKILL) after `measuring`"
+        );
     }
 
     #[test]

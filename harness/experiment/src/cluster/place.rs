@@ -172,18 +172,20 @@ impl Running {
     /// its exit status.
     pub async fn terminate(&mut self, tells_errors: bool) -> anyhow::Result<Option<String>> {
         let is_good = |status: ExitStatus| status.success() || !tells_errors;
-        match &self.place {
+        let (is_clean, how) = match &self.place {
             Place::Here => {
-                let ended = self.process.terminate().await?.is_some_and(is_good);
-                Ok((!ended).then(|| self.process.last_line()))
+                let ended = self.process.terminate().await?;
+                let how = ended.map_or("it had to be killed".into(), describe);
+                (ended.is_some_and(is_good), how)
             }
             Place::Host(OnHost { placed, agent }) => {
                 let stopped = placed.end(agent, "term").await?;
                 let status = self.process.reap_within(END_MAX).await?;
                 let clean = stopped == Stopped::ByItself && is_good(status);
-                Ok((!clean).then(|| describe(status)))
+                (clean, describe(status))
             }
-        }
+        };
+        Ok((!is_clean).then(|| format!("{how}: {}", self.process.last_line())))
     }
 }
 
@@ -274,5 +276,23 @@ mod tests {
         let words = agent_words("s", "p", Some("0-3"), &server).unwrap();
         let expected = ["--cpus", "0-3", "--", "/usr/bin/etcd", "--name=server-2"];
         assert!(words.ends_with(&expected.map(str::to_owned)), "{words:?}");
+    }
+
+    #[tokio::test]
+    async fn a_replica_that_fails_while_it_stops_is_told_with_status_and_last_line() {
+        let folder = tempfile::tempdir().unwrap();
+        let script =
+            "trap 'echo no room >&2; exit 3' TERM; echo ready; while sleep 0.01; do :; done";
+        let program = Program {
+            name: "replica 1".into(),
+            program: "sh".into(),
+            arguments: vec!["-c".into(), script.into()],
+            directory: None,
+        };
+        let log = folder.path().join("log");
+        let mut running = Place::Here.start(&program, &log).unwrap();
+        running.process.line().await.unwrap();
+        let why = running.terminate(true).await.unwrap();
+        assert_eq!(why.as_deref(), Some("exit code 3: no room"));
     }
 }

@@ -148,8 +148,8 @@ impl PowerDisks {
             .stdin
             .as_ref()
             .context("the simulated disks have stopped")?;
-        // A line is shorter than what a pipe takes without blocking.
-        writeln!(stdin, "{order}").with_context(|| self.ended())?;
+        // A line is shorter than what a pipe takes without blocking. If the process has ended, the wait for its answer says so.
+        let _ = writeln!(stdin, "{order}");
         self.answer().await
     }
 
@@ -171,7 +171,7 @@ impl Drop for PowerDisks {
         drop(self.stdin.take());
         match wait_or_kill(&mut self.child, END_MAX) {
             Ok(status) if status.success() => {}
-            Ok(_) => tracing::warn!("{}", self.ended()),
+            Ok(status) => tracing::warn!("{} ({status})", self.ended()),
             Err(error) => tracing::warn!("the program of the simulated disks was killed: {error}"),
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use synod_cluster::host::{COMMAND_MAX, Host, complaint};
 use synod_cluster::program::output_within;
+use synod_process::child;
 use synod_process::failure::{NotInstalled, usage};
 use synod_records::load_file::{Load, LoadPart};
 use synod_records::mix::Mix;
@@ -100,7 +101,8 @@ impl Adapter {
             let why = format!("{origin}{}", why.trim_start_matches("external: "));
             return Err(match output.status.code() {
                 Some(EXIT_MISSING) => NotInstalled(why).into(),
-                Some(_) | None => anyhow::anyhow!(why),
+                Some(_) => anyhow::anyhow!(why),
+                None => anyhow::anyhow!("{}: {}", self.program, child::complaint(&output)),
             });
         }
         Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
