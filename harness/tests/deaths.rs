@@ -62,3 +62,23 @@ fn a_router_that_dies_is_told_and_nobody_else_is_blamed() {
         assert_told(&finished, "the router has ended");
     }
 }
+
+#[test]
+#[ignore = "needs perf; see CONTRIBUTING.md"]
+fn a_replica_that_dies_in_a_profile_is_told_by_its_end() {
+    let out = directory();
+    let mut arguments = vec![
+        "profile",
+        "--seconds",
+        "6",
+        "--warmup",
+        "0",
+        "--name",
+        "test",
+    ];
+    arguments.extend(["--out", out.path().to_str().expect("utf-8")]);
+    let finished = disturbed_at(FIRST_SECOND, &arguments, |run| {
+        kill_process(replica_3(out.path(), run), Signal::KILL).expect("it is of our run");
+    });
+    assert_told(&finished, "replica 3 ended (signal 9)");
+}

@@ -61,13 +61,7 @@ pub fn run(arguments: &RunArguments) -> anyhow::Result<()> {
         say!("{}", table::table(&plan, &outcome.result))
     };
     progress.step(&format!("results: {}", plan.out.join(&plan.name).display()));
-    if !outcome.result.ok {
-        let problems = outcome.result.problems.join("; ");
-        return Err(match outcome.is_of_disks() {
-            true => DiskFailed(problems).into(),
-            false => anyhow::anyhow!(problems),
-        });
-    }
+    outcome.expect_ok()?;
     // Whoever does not listen must not hide that the run failed.
     printed
 }

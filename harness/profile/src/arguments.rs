@@ -57,4 +57,4 @@ Examples:\n\
 \n\
 The folder of the run gets profile.json, flame-leader.svg, flame-follower.svg, flame-client.svg and the collapsed stacks.\n\
 Needs `perf` (Debian: linux-perf) or, for --instructions, `valgrind`. Exit codes: 0 all is well, 1 the run or its check\n\
-failed, 2 wrong usage, or something is not installed or not permitted.";
+failed, 2 wrong usage, or something is not installed or not permitted, 3 a disk is full or failed.";

@@ -81,7 +81,12 @@ pub fn run(arguments: &ProfileArguments) -> anyhow::Result<()> {
         (outcome, watching.join())
     });
     let outcome = outcome?;
-    let profile = profile.map_err(|_| anyhow::anyhow!("the profile's thread panicked"))??;
+    let profile = profile.map_err(|_| anyhow::anyhow!("the profile's thread panicked"))?;
+    // The profile of a run that broke off fails too, and knows less about why.
+    if profile.is_err() && outcome.result.incomplete.is_some() {
+        outcome.expect_ok()?;
+    }
+    let profile = profile?;
     file::write(&observer.results.join(names::PROFILE), &profile)?;
     if arguments.run.json {
         say!("{}", serde_json::to_string_pretty(&profile)?)?;
@@ -93,8 +98,7 @@ pub fn run(arguments: &ProfileArguments) -> anyhow::Result<()> {
         )?;
     }
     progress.step(&format!("results: {}", observer.results.display()));
-    anyhow::ensure!(outcome.result.ok, "{}", outcome.result.problems.join("; "));
-    Ok(())
+    outcome.expect_ok()
 }
 
 /// What cannot be profiled.

@@ -13,6 +13,7 @@ use synod_records::word::Word;
 use synod_node::choices::Acknowledgement;
 use synod_node::metrics;
 use synod_process::environment::Environment;
+use synod_process::failure::DiskFailed;
 use synod_process::numbers::ratio;
 use synod_process::progress::{counted, thousands};
 use synod_process::usage::DISK_WRITTEN_BYTES;
@@ -138,8 +139,18 @@ impl Outcome {
 }
 
 impl Outcome {
+    /// Fails with the problems of the run, and with the exit code that they have.
+    pub fn expect_ok(&self) -> anyhow::Result<()> {
+        let problems = self.result.problems.join("; ");
+        match (self.result.ok, self.is_of_disks()) {
+            (true, _) => Ok(()),
+            (false, true) => Err(DiskFailed(problems).into()),
+            (false, false) => Err(anyhow::anyhow!(problems)),
+        }
+    }
+
     /// Whether disks alone made the run fail.
-    pub fn is_of_disks(&self) -> bool {
+    fn is_of_disks(&self) -> bool {
         let wrong = self
             .result
             .history
