@@ -11,7 +11,7 @@ use synod_process::random::random_u64;
 
 use crate::fleet::{all, all_of, each};
 use crate::folder::{Executable, Folder};
-use crate::host::{COMMAND_MAX, complaint, within};
+use crate::host::{COMMAND_MAX, complaint, reason, within};
 use crate::inventory::Inventory;
 use crate::replicas::{folder_name, remaining};
 use crate::server::Server;
@@ -139,10 +139,10 @@ pub async fn unpack(
     let unpacked = unpacked.with_context(|| to.display().to_string())?;
     anyhow::ensure!(
         packed.status.success(),
-        "host {name}: {}",
-        complaint(&packed.stderr)
+        "host {name}: its files cannot be packed: {}",
+        reason(&packed)
     );
-    let here = complaint(&unpacked.stderr);
+    let here = reason(&unpacked);
     // A script may exit with 0 although `tar` has refused to work there.
     let there = match complaint(&packed.stderr) {
         said if said.is_empty() => said,

@@ -207,13 +207,13 @@ impl Host {
         if output.status.success() {
             return Ok(());
         }
-        let complaint = complaint(&output.stderr);
-        let remedy = match complaint.contains("No space left") {
+        let reason = reason(output);
+        let remedy = match reason.contains("No space left") {
             true => "; free space there, or choose another `data` directory",
             false => "",
         };
         anyhow::bail!(
-            "host {}: {to} cannot be written: {complaint}{remedy}",
+            "host {}: {to} cannot be written: {reason}{remedy}",
             self.name()
         )
     }
@@ -353,6 +353,14 @@ pub fn complaint(stderr: &[u8]) -> String {
     text.chars().take(COMPLAINT_CHARS_MAX).collect()
 }
 
+/// Why a command failed: its [`complaint`], or how it ended if it said nothing.
+pub fn reason(output: &Output) -> String {
+    match complaint(&output.stderr) {
+        said if said.is_empty() => format!("it ended with {}", output.status),
+        said => said,
+    }
+}
+
 /// Words as a POSIX shell reads them back.
 pub fn quoted(words: &[&str]) -> String {
     let quote = |word: &&str| {
@@ -442,5 +450,17 @@ mod tests {
         let error = host.put_text("x", &at("full"), "600").await.unwrap_err();
         assert!(format!("{error:#}").contains("free space"), "{error:#}");
         assert!(!directory.path().join("full").exists());
+    }
+
+    #[test]
+    fn a_command_that_says_nothing_is_told_by_its_end() {
+        let reason_of = |script| {
+            let ended = std::process::Command::new("sh")
+                .args(["-c", script])
+                .output();
+            reason(&ended.unwrap())
+        };
+        assert_eq!(reason_of("echo no room >&2; exit 2"), "no room");
+        assert_eq!(reason_of("kill -9 $$"), "it ended with signal: 9 (SIGKILL)");
     }
 }

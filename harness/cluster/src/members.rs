@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::arguments::ChangeArguments;
 use crate::fleet::{Fleet, all_of, each};
 use crate::folder::{Executable, Folder};
-use crate::host::complaint;
+use crate::host::reason;
 use crate::install::{Installation, put_client_file};
 use crate::inventory::{Inventory, ReplicaPlace};
 use crate::packet_filter::heal_host;
@@ -349,7 +349,7 @@ impl Change<'_> {
             if output.status.success() {
                 return Ok(());
             }
-            let why = complaint(&output.stderr);
+            let why = reason(&output);
             let may_change = output.status.code() == Some(UNANSWERED) && Instant::now() < until;
             anyhow::ensure!(may_change && !self.arguments.dry_run, "replica {id}: {why}");
             if why != told {
