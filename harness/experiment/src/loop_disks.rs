@@ -90,8 +90,7 @@ impl Drop for Disks {
 /// Ends when its stdin does, which the kernel closes whatever becomes of us. In a group of its own, so that no ctrl-C
 /// ends it before.
 fn guard(path: &Path) -> anyhow::Result<Child> {
-    const SCRIPT: &str =
-        "cat >/dev/null; fsfreeze --unfreeze \"$0\" 2>/dev/null; umount --lazy \"$0\"";
+    const SCRIPT: &str = "read -r _; fsfreeze --unfreeze \"$0\" 2>/dev/null; umount --lazy \"$0\"";
     Command::new("sh")
         .args(["-c", SCRIPT])
         .arg(path)

@@ -174,7 +174,7 @@ fn unmount(disk: Disk) -> anyhow::Result<()> {
 /// Unmounts everything when this process is gone, even if it was killed. The guard is a shell with its own name and process
 /// group, so that neither ctrl-C nor `pkill synod` ends it too early.
 fn guard(file: &DisksFile) -> anyhow::Result<Child> {
-    const SCRIPT: &str = "cat >/dev/null; for at; do umount --lazy \"$at\" || fusermount3 -uqz \"$at\" || \
+    const SCRIPT: &str = "read -r _; for at; do umount --lazy \"$at\" || fusermount3 -uqz \"$at\" || \
                           fusermount -uqz \"$at\"; done";
     Command::new("sh")
         .args(["-c", SCRIPT, "guard"])
