@@ -31,7 +31,7 @@ fn assert_told(finished: &Finished, end: &str) {
 #[test]
 fn a_replica_that_dies_in_the_warm_up_is_told_by_its_end() {
     let finished = killed_at("warming up", &["--warmup", "2"], replica_3);
-    assert_told(&finished, "replica 3 ended (signal 9)");
+    assert_told(&finished, "replica 3 ended (signal 9): somebody killed it");
 }
 
 #[test]

@@ -181,7 +181,13 @@ impl Process {
             Ok(status) => describe(*status),
             Err(error) => error.to_string(),
         };
-        let why = format!("{} ended ({status}): {}", self.name, last_line(&self.log));
+        // Its last line would read like a reason, but a process does not see SIGKILL coming.
+        let reason = match ended.as_ref().is_ok_and(|status| is_killed(*status)) {
+            true => "somebody killed it; if the kernel did so for lack of memory, `dmesg` says so"
+                .into(),
+            false => last_line(&self.log),
+        };
+        let why = format!("{} ended ({status}): {reason}", self.name);
         match ended.ok().and_then(|status| status.code()) {
             Some(code) if code == i32::from(EXIT_WAL_FAILED) => DiskFailed(why).into(),
             Some(_) | None => anyhow::anyhow!(why),

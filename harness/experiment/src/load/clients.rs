@@ -161,7 +161,7 @@ mod tests {
     async fn a_load_that_dies_before_its_order_is_told_by_its_end() {
         let folder = tempfile::tempdir().unwrap();
         let connected = serde_json::to_string(&Event::Connected).unwrap();
-        let script = r#"exec <&-; echo "$0"; echo last words >&2; kill -9 $$"#;
+        let script = r#"exec <&-; echo "$0"; echo last words >&2; exit 5"#;
         let process = Process::launch(Launch {
             program: "sh".as_ref(),
             name: "the load",
@@ -172,6 +172,6 @@ mod tests {
         });
         let ended = follow(&mut process.unwrap(), SILENCE_MAX, &Progress::new()).await;
         let why = ended.expect_err("no result").to_string();
-        assert_eq!(why, "the load ended (signal 9): last words");
+        assert_eq!(why, "the load ended (exit code 5): last words");
     }
 }
