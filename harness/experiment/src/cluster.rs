@@ -459,14 +459,20 @@ fn observer(
 async fn ready_backend(process: &mut Process) -> anyhow::Result<String> {
     let line = match tokio::time::timeout(READY_MAX, process.line()).await {
         Ok(line) => line?,
-        Err(_) => anyhow::bail!("a replica is not ready after {} s", READY_MAX.as_secs()),
+        Err(_) => anyhow::bail!(
+            "{} is not ready after {} s: does its disk hang? See {}",
+            process.name(),
+            READY_MAX.as_secs(),
+            process.log().display()
+        ),
     };
     let Some(line) = line else {
         return Err(process.end().await);
     };
     anyhow::ensure!(
         line.starts_with("ready "),
-        "a replica printed `{line}` instead of being ready"
+        "{} printed `{line}` instead of being ready",
+        process.name()
     );
     let backend = line.split_once(" backend=").map(|(_, backend)| backend);
     Ok(backend.unwrap_or("unknown").to_owned())

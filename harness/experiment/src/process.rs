@@ -222,6 +222,14 @@ impl Process {
         self.signal(Signal::KILL)
     }
 
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub fn log(&self) -> &Path {
+        &self.log
+    }
+
     /// Of its log.
     pub fn last_line(&self) -> String {
         last_line(&self.log)

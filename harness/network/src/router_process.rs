@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context;
+use rustix::io::Errno;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{
     AddressFamily, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags,
@@ -98,8 +99,12 @@ impl RouterProcess {
         sendmsg(&self.orders, &text, &mut attached, SendFlags::NOSIGNAL)
             .context("the router has ended")?;
         let mut answer = vec![0; MESSAGE_BYTES_MAX];
-        let (bytes, _) = recv(&self.orders, &mut answer, RecvFlags::empty())
-            .context("the router does not answer")?;
+        let bytes = match recv(&self.orders, &mut answer, RecvFlags::empty()) {
+            Err(Errno::AGAIN) => {
+                anyhow::bail!("the router has not answered for {} s", ANSWER_MAX.as_secs())
+            }
+            received => received.context("the router has ended")?.0,
+        };
         anyhow::ensure!(bytes > 0, "the router has ended");
         serde_json::from_slice(&answer[..bytes]).context("the router answered nonsense")
     }
