@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context;
-use rustix::io::Errno;
+use rustix::io::{Errno, retry_on_intr};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{
     AddressFamily, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags,
@@ -31,6 +31,11 @@ pub struct RouterProcess {
 impl RouterProcess {
     /// Starts it as a process of its own, where this thread starts processes.
     pub fn start() -> anyhow::Result<RouterProcess> {
+        let executable = std::env::current_exe().context("this executable has no path")?;
+        RouterProcess::spawn(Command::new(executable).args(["network", "router"]))
+    }
+
+    fn spawn(command: &mut Command) -> anyhow::Result<RouterProcess> {
         let (ours, its) = socketpair(
             AddressFamily::UNIX,
             SocketType::SEQPACKET,
@@ -39,9 +44,7 @@ impl RouterProcess {
         )
         .context("no socket for the router")?;
         set_socket_timeout(&ours, Timeout::Recv, Some(ANSWER_MAX)).context("a timeout")?;
-        let executable = std::env::current_exe().context("this executable has no path")?;
-        let process = Command::new(executable)
-            .args(["network", "router"])
+        let process = command
             .stdin(Stdio::from(its))
             .stdout(Stdio::null())
             // A ctrl-C in the terminal is ours to handle, in our order.
@@ -99,7 +102,8 @@ impl RouterProcess {
         sendmsg(&self.orders, &text, &mut attached, SendFlags::NOSIGNAL)
             .context("the router has ended")?;
         let mut answer = vec![0; MESSAGE_BYTES_MAX];
-        let bytes = match recv(&self.orders, &mut answer, RecvFlags::empty()) {
+        // The kernel does not restart a call on a socket that has a timeout.
+        let bytes = match retry_on_intr(|| recv(&self.orders, &mut answer, RecvFlags::empty())) {
             Err(Errno::AGAIN) => {
                 anyhow::bail!("the router has not answered for {} s", ANSWER_MAX.as_secs())
             }
@@ -118,5 +122,19 @@ impl Drop for RouterProcess {
         let _ = process.kill();
         // It cannot end before the processes beside it were waited for, which may be up to this thread.
         std::thread::spawn(move || process.wait());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Being stopped and continued ends the wait as a signal with a handler does, such as the SIGCHLD of a replica.
+    #[test]
+    fn a_signal_does_not_end_the_wait_for_an_answer() {
+        let script = r#"sleep 0.1; kill -STOP $PPID; sleep 0.02; kill -CONT $PPID; sleep 0.02
+                        echo '{"answer": "done"}' >&0; exec sleep 60"#;
+        let router = RouterProcess::spawn(Command::new("sh").args(["-c", script]));
+        router.unwrap().hold(Vec::new()).unwrap();
     }
 }

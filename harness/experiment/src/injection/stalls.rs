@@ -9,6 +9,7 @@ use std::rc::Rc;
 use anyhow::Context;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+use rustix::io::retry_on_intr;
 use rustix::time::Timespec;
 use synod_engine::ids::ReplicaId;
 use synod_node::metrics;
@@ -149,7 +150,8 @@ fn is_writable(writer: &PipeWriter) -> anyhow::Result<bool> {
         tv_sec: 0,
         tv_nsec: 0,
     };
-    Ok(poll(&mut writable, Some(&now)).context("a pipe can't be asked")? > 0)
+    let ready = retry_on_intr(|| poll(&mut writable, Some(&now)));
+    Ok(ready.context("a pipe can't be asked")? > 0)
 }
 
 /// From now on its lines reach its log, until it ends.
