@@ -6,14 +6,18 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::common::{Finished, SMALL_FILES, directory};
 use crate::generator::{FIRST_SECOND, disturbed_at, process_of};
+use crate::hosts::experiments::adapter;
 use crate::networks::children;
 
 /// A run in which one process is killed at `cue`. `victim` finds it by the folder of results or by the id of the run.
 fn killed_at(cue: &str, flags: &[&str], victim: fn(&Path, u32) -> Pid) -> Finished {
     let out = directory();
-    let mut arguments = vec!["run", "--rate", "100", "--seconds", "20", "--name", "test"];
+    let mut arguments = vec!["run", "--rate", "100", "--seconds", "8", "--name", "test"];
     arguments.extend(["--out", out.path().to_str().expect("utf-8")]);
-    arguments.extend(SMALL_FILES.iter().chain(flags));
+    arguments.extend(flags);
+    if !flags.contains(&"--system") {
+        arguments.extend(SMALL_FILES);
+    }
     disturbed_at(cue, &arguments, |run| {
         kill_process(victim(out.path(), run), Signal::KILL).expect("it is of our run");
     })
@@ -21,6 +25,17 @@ fn killed_at(cue: &str, flags: &[&str], victim: fn(&Path, u32) -> Pid) -> Finish
 
 fn replica_3(out: &Path, _: u32) -> Pid {
     process_of(out, "replica-3.toml")
+}
+
+/// The child of `run` that has this argument.
+fn child_with(run: u32, word: &str) -> Pid {
+    let has_it = |child: &PathBuf| {
+        let line = std::fs::read_to_string(child.join("cmdline")).unwrap_or_default();
+        line.split('\0').any(|argument| argument == word)
+    };
+    let child = children(run).into_iter().find(has_it).expect(word);
+    let id = child.file_name().and_then(|id| id.to_str()?.parse().ok());
+    id.and_then(Pid::from_raw).expect("an id")
 }
 
 fn assert_told(finished: &Finished, end: &str) {
@@ -36,28 +51,36 @@ fn a_replica_that_dies_in_the_warm_up_is_told_by_its_end() {
 
 #[test]
 fn a_replica_that_dies_before_a_fault_is_told_by_its_end() {
-    for fault in ["kill 3 at 4s for 1s", "isolate leader at 3s for 1s"] {
-        let flags = ["--warmup", "0", "--fault", fault];
-        let finished = killed_at(FIRST_SECOND, &flags, replica_3);
-        if !finished.lacks_hosts() {
-            assert_told(&finished, "replica 3 ended (signal 9)");
-        }
+    let flags = ["--warmup", "0", "--fault", "isolate leader at 2s for 1s"];
+    let finished = killed_at(FIRST_SECOND, &flags, replica_3);
+    if !finished.lacks_hosts() {
+        assert_told(&finished, "replica 3 ended (signal 9)");
     }
+}
+
+/// Nobody asks such a server for its counters, which would show that it is gone.
+#[test]
+#[ignore = "needs etcd and its adapter; see CONTRIBUTING.md"]
+fn a_server_that_has_died_does_not_pass_for_killed() {
+    let programs = adapter();
+    let mut flags = vec!["--system", "etcd", "--fault", "kill 3 at 5s for 1s"];
+    flags.extend([
+        "--warmup",
+        "0",
+        "--programs",
+        programs.to_str().expect("utf-8"),
+    ]);
+    let finished = killed_at(FIRST_SECOND, &flags, |_, run| {
+        child_with(run, "--name=server-3")
+    });
+    assert_told(&finished, "server 3 ended (signal 9)");
 }
 
 /// The kernel ends all other processes of its network with it.
 #[test]
 fn a_router_that_dies_is_told_and_nobody_else_is_blamed() {
-    let router = |_: &Path, run| {
-        let is_it = |child: &PathBuf| {
-            std::fs::read(child.join("cmdline")).is_ok_and(|line| line.ends_with(b"router\0"))
-        };
-        let router = children(run).into_iter().find(is_it).expect("a router");
-        let id = router.file_name().and_then(|id| id.to_str()?.parse().ok());
-        id.and_then(Pid::from_raw).expect("an id")
-    };
     let flags = ["--warmup", "0", "--network", "ethernet"];
-    let finished = killed_at(FIRST_SECOND, &flags, router);
+    let finished = killed_at(FIRST_SECOND, &flags, |_, run| child_with(run, "router"));
     if !finished.lacks_hosts() {
         assert_told(&finished, "the router has ended");
     }

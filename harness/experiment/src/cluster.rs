@@ -229,11 +229,13 @@ impl<'a> Cluster<'a> {
 
     /// Fails if a member ended that is to run.
     pub async fn check(&mut self) -> anyhow::Result<()> {
+        self.check_among(&self.ids()).await
+    }
+
+    pub async fn check_among(&mut self, ids: &[ReplicaId]) -> anyhow::Result<()> {
         let up = self.up.borrow().clone();
-        for (id, member) in &mut self.members {
-            if up.contains(id) {
-                member.process.check().await?;
-            }
+        for id in ids.iter().filter(|id| up.contains(id)) {
+            self.process(*id)?.check().await?;
         }
         Ok(())
     }

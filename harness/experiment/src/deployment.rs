@@ -113,7 +113,7 @@ impl<'a> Deployment<'a> {
             };
             self.step_starting();
             let site = Site {
-                network,
+                network: network.clone(),
                 power,
                 ..Site::default()
             };
@@ -122,7 +122,11 @@ impl<'a> Deployment<'a> {
                 Err(error) => Err(error),
             };
             // If the router has died, the kernel has ended all other processes of the network with it.
-            done.or_else(|error| links.report().and(Err(error)))
+            let has_ended = network
+                .as_ref()
+                .is_some_and(|hosts| hosts.has_router_ended());
+            anyhow::ensure!(done.is_ok() || !has_ended, "the router has ended");
+            done
         })?;
         Ok(Deployed {
             done,

@@ -184,13 +184,16 @@ impl Scene<'_> {
 
     async fn wait_until(&self, at_ms: u64, lane: &mut impl FaultLane) -> anyhow::Result<()> {
         let until = self.injector.start + Duration::from_millis(at_ms);
-        while self.injector.chaos.is_some() && Instant::now() + WATCH < until {
+        while self.injector.chaos.is_some() {
+            // Also at the last moment, or a replica that has just crashed would pass for killed.
             lane.watch().await?;
-            sleep(WATCH).await;
+            if Instant::now() >= until {
+                break;
+            }
+            sleep_until((Instant::now() + WATCH).min(until)).await;
         }
         sleep_until(until).await;
-        // At the last moment, or a replica that has crashed would pass for killed.
-        lane.watch().await
+        Ok(())
     }
 
     /// Returns when it began, and the place of its report.

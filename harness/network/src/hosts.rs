@@ -151,6 +151,10 @@ impl Hosts {
         changed.unwrap_or_else(|| self.network.between(from, to))
     }
 
+    pub fn has_router_ended(&self) -> bool {
+        self.router.has_ended()
+    }
+
     pub fn report(&self) -> anyhow::Result<RouterReport> {
         self.router.report()
     }

@@ -88,6 +88,16 @@ impl RouterProcess {
         }
     }
 
+    /// By its socket, because it cannot be waited for before the processes beside it were.
+    pub fn has_ended(&self) -> bool {
+        let peeked = recv(
+            &self.orders,
+            &mut [0],
+            RecvFlags::PEEK | RecvFlags::DONTWAIT,
+        );
+        matches!(peeked, Ok((0, _)) | Err(Errno::CONNRESET))
+    }
+
     fn ask(&self, order: &Order, devices: &[OwnedFd]) -> anyhow::Result<Answer> {
         let text = serde_json::to_vec(order)?;
         assert!(text.len() <= MESSAGE_BYTES_MAX, "an order is too long");

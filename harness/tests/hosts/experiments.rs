@@ -10,7 +10,7 @@ use super::{CLIENT, REPLICA};
 use crate::common::{one_at_a_time, run};
 
 /// The folder of the adapter `external`: a test does not build it, which takes minutes.
-fn adapter() -> PathBuf {
+pub fn adapter() -> PathBuf {
     let given = std::env::var_os("SYNOD_BASELINES").map(PathBuf::from);
     let sources = given.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("baselines"));
     let folder = sources.join("target/release");

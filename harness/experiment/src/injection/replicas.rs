@@ -140,6 +140,8 @@ impl FaultLane for ReplicaLane<'_, '_> {
         };
         let mut replicas = self.scene.find(who).await?;
         let first = *replicas.first().context("there is a replica")?;
+        // Or one that has crashed would pass for killed.
+        self.cluster.check_among(&replicas).await?;
         if verb.ends_process() || *verb == Verb::BlockLog {
             self.cluster.expect_thawed(&replicas)?;
             if !verb.costs_data() {
