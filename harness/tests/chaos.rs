@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Signal, kill_process};
 
+use crate::common::disturb::process_of;
 use crate::common::{Finished, directory, run, synod, wait_until};
-use crate::generator::process_of;
 
 /// Every file of a result, and the history among them.
 const FILES: [&str; 6] = [

@@ -1,13 +1,12 @@
 //! A process that dies in a run is named with its end, rather than by whoever misses it first.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::common::baselines::adapter;
+use crate::common::disturb::{FIRST_SECOND, child_with, disturbed_at, process_of};
 use crate::common::{Finished, SMALL_FILES, directory};
-use crate::generator::{FIRST_SECOND, disturbed_at, process_of};
-use crate::hosts::experiments::adapter;
-use crate::networks::children;
 
 /// A run in which one process is killed at `cue`. `victim` finds it by the folder of results or by the id of the run.
 fn killed_at(cue: &str, flags: &[&str], victim: fn(&Path, u32) -> Pid) -> Finished {
@@ -25,17 +24,6 @@ fn killed_at(cue: &str, flags: &[&str], victim: fn(&Path, u32) -> Pid) -> Finish
 
 fn replica_3(out: &Path, _: u32) -> Pid {
     process_of(out, "replica-3.toml")
-}
-
-/// The child of `run` that has this argument.
-fn child_with(run: u32, word: &str) -> Pid {
-    let has_it = |child: &PathBuf| {
-        let line = std::fs::read_to_string(child.join("cmdline")).unwrap_or_default();
-        line.split('\0').any(|argument| argument == word)
-    };
-    let child = children(run).into_iter().find(has_it).expect(word);
-    let id = child.file_name().and_then(|id| id.to_str()?.parse().ok());
-    id.and_then(Pid::from_raw).expect("an id")
 }
 
 fn assert_told(finished: &Finished, end: &str) {

@@ -1,34 +1,15 @@
 //! Runs that are disturbed: the system is not blamed for a load that was late, and what was measured is kept.
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
+use crate::common::disturb::{FIRST_SECOND, disturbed_at, process_of};
 use crate::common::{Files, Finished, SMALL_FILES, directory, one_at_a_time, run, synod};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Signal, kill_process};
 use synod_records::timeline::Timeline;
 
 const STOPPED: Duration = Duration::from_millis(800);
-/// It is told when the first second of the window is over.
-pub const FIRST_SECOND: &str = " measured ";
 const LINE: &str = "the load process did not run for ";
-
-/// The process that has this file of the run with results in `out`.
-pub fn process_of(out: &Path, file: &str) -> Pid {
-    let config = out.join("test").join(file);
-    let config = config.to_str().expect("utf-8");
-    let mut processes = std::fs::read_dir("/proc").expect("proc is mounted");
-    let found = processes.find_map(|entry| {
-        let entry = entry.ok()?;
-        let id: i32 = entry.file_name().to_str()?.parse().ok()?;
-        let line = std::fs::read(entry.path().join("cmdline")).ok()?;
-        let line = String::from_utf8_lossy(&line);
-        let is_it = line.split('\0').any(|word| word == config);
-        is_it.then_some(Pid::from_raw(id)?)
-    });
-    found.unwrap_or_else(|| panic!("no process has {config}"))
-}
 
 fn arguments<'a>(load: &[&'a str], out: &'a str) -> Vec<&'a str> {
     let mut arguments = vec!["run", "--json", "--seconds", "3", "--warmup", "0"];
@@ -46,31 +27,6 @@ fn disturbed(load: &[&str], disturb: impl FnOnce(&Path)) -> Finished {
     let is_kept = out.path().join("test/result.json").exists();
     assert!(is_kept, "{}", finished.stderr);
     finished
-}
-
-/// Calls `disturb` with the id of the process when that prints `cue`, if it ever does.
-pub fn disturbed_at(cue: &str, arguments: &[&str], disturb: impl FnOnce(u32)) -> Finished {
-    let mut child = synod()
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the binary starts");
-    let lines = BufReader::new(child.stderr.take().expect("piped")).lines();
-    let (mut stderr, mut disturb) = (String::new(), Some(disturb));
-    for line in lines.map_while(Result::ok) {
-        stderr.push_str(&format!("{line}\n"));
-        if let Some(disturb) = disturb.take_if(|_| line.contains(cue)) {
-            disturb(child.id());
-        }
-    }
-    let output = child.wait_with_output().expect("our child");
-    Finished {
-        code: output.status.code(),
-        stdout: String::from_utf8(output.stdout).expect("utf-8"),
-        stderr,
-    }
 }
 
 #[test]

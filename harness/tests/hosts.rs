@@ -1,7 +1,7 @@
 //! `synod cluster` on machines of the test: checked, started, broken, collected and taken down. The gate leaves all of
 //! this out, because it takes tools and privileges; CONTRIBUTING.md has the command.
 
-pub mod experiments;
+mod experiments;
 mod machines;
 mod ownership;
 

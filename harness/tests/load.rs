@@ -12,8 +12,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use synod_records::load_result::READ_PROBLEM;
 
+use crate::common::disturb::{children, id_of};
 use crate::common::{Files, Finished, directory, free_port, one_at_a_time, run, synod, wait_until};
-use crate::networks::children;
 use stub::{Faults, Stub};
 
 /// A moment of a loaded machine may spoil a measurement, but not three in a row.
@@ -119,8 +119,7 @@ fn a_search_keeps_its_steps_if_a_later_load_fails() {
     wait_until("the search goes on", || {
         for load in children(child.id()) {
             // It may have ended by now, but nobody has its id so soon.
-            let id = load.file_name().and_then(|id| id.to_str()?.parse().ok());
-            let _ = kill_process(id.and_then(Pid::from_raw).expect("an id"), Signal::KILL);
+            let _ = kill_process(id_of(&load).expect("an id"), Signal::KILL);
         }
         child.try_wait().expect("our child").is_some()
     });

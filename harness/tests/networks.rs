@@ -2,13 +2,14 @@
 //! the one line that says so is tested instead.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use crate::common::SMALL_FILES;
+use crate::common::disturb::children;
 
 const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
 /// Even a busy machine is faster.
@@ -176,16 +177,6 @@ case "$1" in
   *) exec timeout 60 tail -f /dev/null ;;
 esac
 "#;
-
-/// Of all threads: replicas are started by one of their own, which has ended.
-pub fn children(process: u32) -> Vec<PathBuf> {
-    let threads = std::fs::read_dir(format!("/proc/{process}/task"));
-    let threads = threads.into_iter().flatten().flatten();
-    let lists = threads.map(|thread| std::fs::read_to_string(thread.path().join("children")));
-    let lists: Vec<String> = lists.filter_map(Result::ok).collect();
-    let ids = lists.iter().flat_map(|list| list.split_whitespace());
-    ids.map(|id| Path::new("/proc").join(id)).collect()
-}
 
 /// Who takes the ends of orphans into account is not our affair.
 fn is_running(process: &Path) -> bool {

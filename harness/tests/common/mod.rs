@@ -1,5 +1,7 @@
 //! What the tests of the binary share: running it with a guard against hanging, and a small cluster by hand.
 
+pub mod baselines;
+pub mod disturb;
 pub mod mount;
 
 use std::collections::BTreeMap;

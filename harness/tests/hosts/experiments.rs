@@ -1,29 +1,13 @@
 //! Experiments on machines of the test: systems of other projects, and chaos.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
 use super::machines::bed::{Bed, text, wait_until};
 use super::{CLIENT, REPLICA};
+use crate::common::baselines::adapter;
 use crate::common::{one_at_a_time, run};
-
-/// The folder of the adapter `external`: a test does not build it, which takes minutes.
-pub fn adapter() -> PathBuf {
-    let given = std::env::var_os("SYNOD_BASELINES").map(PathBuf::from);
-    let sources = given.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("baselines"));
-    let folder = sources.join("target/release");
-    let installed = std::env::var_os("PATH")
-        .is_some_and(|path| std::env::split_paths(&path).any(|at| at.join("etcd").is_file()));
-    assert!(
-        folder.join("external").is_file(),
-        "{} has no adapter: cargo build --release --package synod-external in harness/baselines",
-        folder.display()
-    );
-    assert!(installed, "etcd is not on PATH: install etcd-server");
-    folder
-}
 
 #[test]
 #[ignore = "needs root, sshd, nftables, etcd and its adapter; see CONTRIBUTING.md"]
