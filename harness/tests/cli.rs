@@ -49,6 +49,7 @@ mod restored;
 mod slow_links;
 mod slowdown;
 mod snapshots;
+mod standstills;
 mod state_machine;
 mod transfer;
 mod trend;

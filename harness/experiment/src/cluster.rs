@@ -6,6 +6,7 @@ pub mod counters;
 mod full_disk;
 mod host_files;
 pub mod hosts;
+mod load_events;
 mod load_process;
 mod loads;
 mod members;
@@ -49,7 +50,8 @@ use observer::Observer;
 use place::{Killed, Place, Running};
 use software::{Software, adapter};
 
-pub use load_process::{EXIT_MAX, LoadProcess, Position, SILENCE_MAX, next_event, show};
+pub use load_events::LoadEvents;
+pub use load_process::{EXIT_MAX, LoadProcess, Position, show};
 
 /// A replica that recovers a long WAL takes its time.
 const READY_MAX: Duration = Duration::from_secs(60);

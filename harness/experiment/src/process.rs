@@ -298,11 +298,16 @@ mod tests {
     impl Process {
         /// One that says nothing, and does not end by itself.
         pub fn asleep(folder: &Path) -> Process {
+            Process::script(folder, "exec sleep 600", "")
+        }
+
+        /// A shell in `folder` that runs `script`, with `text` as `$0`.
+        pub fn script(folder: &Path, script: &str, text: &str) -> Process {
             let launched = Process::launch(Launch {
-                program: "sleep".as_ref(),
-                name: "the sleeper",
-                arguments: &["600".to_owned()],
-                directory: None,
+                program: "sh".as_ref(),
+                name: "the script",
+                arguments: &["-c", script, text].map(str::to_owned),
+                directory: Some(folder),
                 log: &folder.join("log"),
                 logs_stdout: false,
             });

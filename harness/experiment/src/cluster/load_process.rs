@@ -9,15 +9,13 @@ use synod_records::load_result::{Event, LoadResult, Phase};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::load_events::LoadEvents;
 use crate::process::Process;
 
 /// The announcement, the start and the end of the window, and the result: each comes once.
 pub const MILESTONES: usize = 4;
 /// How long the process may take to end by itself after its result.
 pub const EXIT_MAX: Duration = Duration::from_secs(5);
-
-/// A load reports every second, except while it fills a store or writes its files. If its disk hangs, it stays silent for ever.
-pub const SILENCE_MAX: Duration = Duration::from_secs(3_600);
 
 /// Where a load is in relation to its measured window. A load that is stopped early skips some of these.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -140,16 +138,17 @@ impl Drop for LoadProcess {
 }
 
 async fn follow(
-    mut process: Process,
+    process: Process,
     milestones: mpsc::Sender<Event>,
     progress: Arc<Progress>,
 ) -> anyhow::Result<()> {
-    while let Some(event) = next_event(&mut process, SILENCE_MAX).await? {
+    let mut events = LoadEvents::of(process);
+    while let Some(event) = events.next(&progress).await? {
         show(&event, &progress);
         let last = matches!(event, Event::Result(_));
         if last {
             // Whoever has the result kills the process, and an instrumented one writes its counters only as it ends.
-            let _ = tokio::time::timeout(EXIT_MAX, process.reap()).await;
+            let _ = tokio::time::timeout(EXIT_MAX, events.process.reap()).await;
         }
         let is_milestone = last || Position::of(&event).is_some();
         if (is_milestone && milestones.send(event).await.is_err()) || last {
@@ -157,24 +156,7 @@ async fn follow(
         }
     }
     progress.clear();
-    process.finish().await
-}
-
-/// `None` if the process has ended.
-pub async fn next_event(
-    process: &mut Process,
-    silence_max: Duration,
-) -> anyhow::Result<Option<Event>> {
-    let line = tokio::time::timeout(silence_max, process.line()).await.ok();
-    let seconds = silence_max.as_secs();
-    let line = line.with_context(|| {
-        format!("the load has said nothing for {seconds} s: does its disk hang?")
-    })??;
-    let parse = |line: String| {
-        serde_json::from_str(&line)
-            .with_context(|| format!("the load printed `{line}`, which is not an event"))
-    };
-    line.map(parse).transpose()
+    events.process.finish().await
 }
 
 pub fn show(event: &Event, progress: &Progress) {
@@ -208,7 +190,6 @@ mod tests {
     use synod_load::recorder::Recorder;
 
     use super::*;
-    use crate::process::Launch;
 
     /// A load that prints these events and a result, and makes the file `ended` a little later.
     fn printing(folder: &std::path::Path, mut events: Vec<Event>) -> LoadProcess {
@@ -216,23 +197,8 @@ mod tests {
         events.push(Event::Result(Box::new(result)));
         let lines = events.iter().map(|it| serde_json::to_string(it).unwrap());
         let lines = Vec::from_iter(lines).join("\n");
-        let process = Process::launch(Launch {
-            program: "sh".as_ref(),
-            name: "the load",
-            arguments: &["-c", r#"echo "$0"; sleep 0.1; touch ended"#, &lines].map(str::to_owned),
-            directory: Some(folder),
-            log: &folder.join("log"),
-            logs_stdout: false,
-        });
-        LoadProcess::follow(process.unwrap(), Arc::new(Progress::new()))
-    }
-
-    #[tokio::test]
-    async fn a_load_that_says_nothing_is_given_up() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut process = Process::asleep(folder.path());
-        let event = next_event(&mut process, Duration::from_millis(1)).await;
-        assert!(event.is_err_and(|error| error.to_string().contains("said nothing")));
+        let process = Process::script(folder, r#"echo "$0"; sleep 0.1; touch ended"#, &lines);
+        LoadProcess::follow(process, Arc::new(Progress::new()))
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ use super::hosts::{ClientPlace, Hosts};
 use super::place::start_on;
 use super::several_loads::{self, Output, Part};
 use super::software::Share;
-use super::{Cluster, LoadProcess};
+use super::{Cluster, LoadEvents, LoadProcess};
 use crate::process::Process;
 
 impl Cluster<'_> {
@@ -50,8 +50,9 @@ impl Cluster<'_> {
             ..self.plan.load_file(self.layout)
         };
         toml_file::write(&out.join(names::LOAD), &file)?;
+        let process = self.start_load_here(Share::Here(nth, part), &out.join(names::LOAD_LOG))?;
         Ok(Part {
-            process: self.start_load_here(Share::Here(nth, part), &out.join(names::LOAD_LOG))?,
+            events: LoadEvents::of(process),
             output: Output::Here(out),
         })
     }
@@ -62,8 +63,9 @@ impl Cluster<'_> {
         let log = format!("load-{}.log", folder.host.name());
         let log = self.layout.results.join(log);
         let (agent, pid_file) = (hosts.programs.own.path_in(folder), folder.file("load.pid"));
+        let process = start_on(&folder.host, &agent, &pid_file, None, &program, &log)?;
         Ok(Part {
-            process: start_on(&folder.host, &agent, &pid_file, None, &program, &log)?,
+            events: LoadEvents::of(process),
             output: Output::OnHost(folder.clone()),
         })
     }

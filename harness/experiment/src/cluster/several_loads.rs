@@ -13,9 +13,9 @@ use synod_records::names;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinSet;
 
-use super::load_process::{LoadProcess, MILESTONES, Position, SILENCE_MAX, next_event, show};
+use super::load_events::LoadEvents;
+use super::load_process::{LoadProcess, MILESTONES, Position, show};
 use super::merge::{PartFiles, merge};
-use crate::process::Process;
 
 /// The start is this far ahead when it is set: every machine has heard of it by then.
 const START_AHEAD: Duration = Duration::from_millis(500);
@@ -25,7 +25,7 @@ const EVENTS_MAX: usize = 64;
 
 /// The clients of one process.
 pub struct Part {
-    pub process: Process,
+    pub events: LoadEvents,
     pub output: Output,
 }
 
@@ -67,7 +67,7 @@ pub fn follow(parts: Vec<Part>, results: PathBuf, progress: Arc<Progress>) -> Lo
     let follower = tokio::spawn(async move {
         let outputs: Vec<Output> = parts.iter().map(|part| part.output.clone()).collect();
         let mut parts = parts;
-        let uncertainty = begin_together(&mut parts).await?;
+        let uncertainty = begin_together(&mut parts, &progress).await?;
         progress.step("the clients are connected, warming up");
         let mut parts = Parts::new(parts, milestones, progress);
         parts.play(stopped).await?;
@@ -80,28 +80,28 @@ pub fn follow(parts: Vec<Part>, results: PathBuf, progress: Arc<Progress>) -> Lo
     LoadProcess::several(receiver, follower, stop)
 }
 
-async fn event(part: &mut Part) -> anyhow::Result<Event> {
-    match next_event(&mut part.process, SILENCE_MAX).await? {
+async fn event(part: &mut Part, progress: &Progress) -> anyhow::Result<Event> {
+    match part.events.next(progress).await? {
         Some(event) => Ok(event),
-        None => Err(part.process.end().await),
+        None => Err(part.events.process.end().await),
     }
 }
 
 /// Sets the same start on every machine's own clock. Returns how exactly that is known.
-async fn begin_together(parts: &mut [Part]) -> anyhow::Result<Duration> {
+async fn begin_together(parts: &mut [Part], progress: &Progress) -> anyhow::Result<Duration> {
     for part in &mut *parts {
-        while !matches!(event(part).await?, Event::Connected) {}
+        while !matches!(event(part, progress).await?, Event::Connected) {}
     }
     let origin = Instant::now();
     let mut offsets = Vec::new();
     for part in &mut *parts {
-        offsets.push(offset(part, origin).await?);
+        offsets.push(offset(part, origin, progress).await?);
     }
     let start_ns = (origin.elapsed() + START_AHEAD).as_nanos() as i128;
     let mut uncertainty = Duration::ZERO;
     for (part, (offset_ns, uncertain)) in parts.iter_mut().zip(offsets) {
         let at_ns = u64::try_from(start_ns + offset_ns).unwrap_or(0);
-        part.process.send(Order::Start { at_ns }).await;
+        part.events.process.send(Order::Start { at_ns }).await;
         uncertainty = uncertainty.max(uncertain);
     }
     Ok(uncertainty)
@@ -109,13 +109,17 @@ async fn begin_together(parts: &mut [Part]) -> anyhow::Result<Duration> {
 
 /// How far a machine's clock is ahead of ours, in nanoseconds, and give or take what: as NTP does it, the quickest
 /// exchange counts.
-async fn offset(part: &mut Part, origin: Instant) -> anyhow::Result<(i128, Duration)> {
+async fn offset(
+    part: &mut Part,
+    origin: Instant,
+    progress: &Progress,
+) -> anyhow::Result<(i128, Duration)> {
     let mut best: Option<(i128, Duration)> = None;
     for _ in 0..CLOCK_EXCHANGES {
         let before = origin.elapsed();
-        part.process.send(Order::Clock).await;
+        part.events.process.send(Order::Clock).await;
         let now_ns = loop {
-            if let Event::Clock { now_ns } = event(part).await? {
+            if let Event::Clock { now_ns } = event(part, progress).await? {
                 break now_ns;
             }
         };
@@ -166,7 +170,13 @@ impl Parts {
         let (mut orders, mut states) = (Vec::new(), Vec::new());
         for (index, part) in parts.into_iter().enumerate() {
             let (to_part, receiver) = channel(1);
-            tasks.spawn(relay(index, part, receiver, sender.clone()));
+            tasks.spawn(relay(
+                index,
+                part,
+                receiver,
+                sender.clone(),
+                Arc::clone(&progress),
+            ));
             orders.push(to_part);
             states.push(State::default());
         }
@@ -306,16 +316,17 @@ async fn relay(
     mut part: Part,
     mut orders: Receiver<Order>,
     events: Sender<PartEvent>,
+    progress: Arc<Progress>,
 ) {
     loop {
         tokio::select! {
-            event = event(&mut part) => {
+            event = event(&mut part, &progress) => {
                 let last = matches!(event, Err(_) | Ok(Event::Result(_)));
                 if events.send((index, event)).await.is_err() || last {
                     return;
                 }
             }
-            Some(next) = orders.recv() => part.process.send(next).await,
+            Some(next) = orders.recv() => part.events.process.send(next).await,
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The process that plays the clients, from its start to its result.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::Context;
+use synod_process::failure::describe;
 use synod_process::interrupt::{Interrupted, interrupted};
 use synod_process::progress::Progress;
 use synod_process::toml_file;
@@ -13,7 +13,7 @@ use synod_records::names;
 
 use super::found::{Clients, Found};
 use super::plan::Plan;
-use crate::cluster::{EXIT_MAX, SILENCE_MAX, next_event, show};
+use crate::cluster::{EXIT_MAX, LoadEvents, show};
 use crate::process::{Launch, Process};
 use crate::run::witness::Witness;
 use crate::system::adapter::AdapterLoad;
@@ -28,9 +28,9 @@ pub async fn play(
     folder: &Path,
     progress: &Progress,
 ) -> anyhow::Result<LoadResult> {
-    let mut process = start(plan, found, folder)?;
+    let process = start(plan, found, folder)?;
     let witness = Witness::start().context("no thread beside the load")?;
-    let mut load = follow(&mut process, SILENCE_MAX, progress).await?;
+    let mut load = follow(process, interrupted(), progress).await?;
     if let Some(generator) = &mut load.generator {
         let seen = witness.end();
         // A system on another machine has not stood still with this one.
@@ -47,35 +47,41 @@ pub async fn play(
 
 /// Tells the process when to begin and to stop, and returns its result.
 async fn follow(
-    process: &mut Process,
-    silence_max: Duration,
+    process: Process,
+    interrupted: impl Future<Output = anyhow::Result<Interrupted>>,
     progress: &Progress,
 ) -> anyhow::Result<LoadResult> {
-    let mut ended_by = None;
+    let mut events = LoadEvents::of(process);
+    let (mut has_begun, mut ended_by) = (false, None);
+    tokio::pin!(interrupted);
     let mut load = loop {
         let event = tokio::select! {
-            event = next_event(process, silence_max) => event?,
-            heard = interrupted(), if ended_by.is_none() => {
+            event = events.next(progress) => event?,
+            heard = &mut interrupted, if ended_by.is_none() => {
                 let Interrupted(word) = heard?;
+                // Nothing is measured yet, and a load that connects or fills a store reads no order.
+                anyhow::ensure!(has_begun, Interrupted(word));
                 progress.step(&format!("{word}: waiting for what is under way"));
-                process.send(Order::Stop).await;
+                events.process.send(Order::Stop).await;
                 ended_by = Some(word);
                 continue;
             }
         };
         let Some(event) = event else {
-            return Err(match ended_by {
-                // There was no window yet.
-                Some(word) => Interrupted(word).into(),
-                None => process.end().await,
-            });
+            let end = events.process.end().await;
+            let Some(word) = ended_by else {
+                return Err(end);
+            };
+            progress.step(&format!("there is no result: {}", describe(&end)));
+            return Err(Interrupted(word).into());
         };
         show(&event, progress);
         match event {
-            Event::Connected => process.send(Order::Clock).await,
+            Event::Connected => events.process.send(Order::Clock).await,
             Event::Clock { now_ns } => {
                 let at_ns = now_ns + AHEAD_NS;
-                process.send(Order::Start { at_ns }).await;
+                events.process.send(Order::Start { at_ns }).await;
+                has_begun = true;
             }
             Event::Result(load) => break *load,
             Event::WindowNear | Event::WindowStart | Event::Progress { .. } | Event::WindowEnd => {}
@@ -83,7 +89,7 @@ async fn follow(
     };
     progress.clear();
     // Its files are written, so the result holds whatever becomes of the process.
-    let _ = tokio::time::timeout(EXIT_MAX, process.reap()).await;
+    let _ = tokio::time::timeout(EXIT_MAX, events.process.reap()).await;
     load.incomplete = ended_by.map(str::to_owned);
     Ok(load)
 }
@@ -147,14 +153,18 @@ fn start(plan: &Plan, found: &Found, folder: &Path) -> anyhow::Result<Process> {
 
 #[cfg(test)]
 mod tests {
+    use std::future::{pending, ready};
+
     use super::*;
 
     #[tokio::test]
-    async fn a_load_that_hangs_is_given_up() {
+    async fn a_signal_does_not_wait_for_a_load_that_has_not_begun() {
         let folder = tempfile::tempdir().unwrap();
-        let mut process = Process::asleep(folder.path());
-        let ended = follow(&mut process, Duration::from_millis(1), &Progress::new()).await;
-        assert!(ended.is_err_and(|error| error.to_string().contains("said nothing")));
+        // It fails the test by its end, if that is waited for.
+        let process = Process::script(folder.path(), "read order; echo no event", "");
+        let heard = ready(Ok(Interrupted("terminated")));
+        let ended = follow(process, heard, &Progress::new()).await;
+        assert!(ended.is_err_and(|error| error.is::<Interrupted>()));
     }
 
     #[tokio::test]
@@ -162,16 +172,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let connected = serde_json::to_string(&Event::Connected).unwrap();
         let script = r#"exec <&-; echo "$0"; echo last words >&2; exit 5"#;
-        let process = Process::launch(Launch {
-            program: "sh".as_ref(),
-            name: "the load",
-            arguments: &["-c", script, &connected].map(str::to_owned),
-            directory: None,
-            log: &folder.path().join("log"),
-            logs_stdout: false,
-        });
-        let ended = follow(&mut process.unwrap(), SILENCE_MAX, &Progress::new()).await;
+        let process = Process::script(folder.path(), script, &connected);
+        let ended = follow(process, pending(), &Progress::new()).await;
         let why = ended.expect_err("no result").to_string();
-        assert_eq!(why, "the load ended (exit code 5): last words");
+        assert_eq!(why, "the script ended (exit code 5): last words");
     }
 }

@@ -1,0 +1,30 @@
+//! A process that stands still in a run is named. These tests wait until the limits of the product have passed.
+
+use rustix::process::{Signal, kill_process};
+
+use crate::common::disturb::{FIRST_SECOND, disturbed_at, process_of};
+use crate::common::{Finished, SMALL_FILES, directory};
+
+/// A run in which the process that has this file is stopped after the first second.
+fn with_stopped(file: &str, flags: &[&str]) -> Finished {
+    let out = directory();
+    let mut arguments = vec!["run", "--rate", "100", "--warmup", "0", "--name", "test"];
+    arguments.extend(["--out", out.path().to_str().expect("utf-8")]);
+    arguments.extend(SMALL_FILES);
+    arguments.extend(flags);
+    let finished = disturbed_at(FIRST_SECOND, &arguments, |_| {
+        kill_process(process_of(out.path(), file), Signal::STOP).expect("it is of our run");
+    });
+    assert_eq!(finished.code, Some(1), "{}", finished.stderr);
+    finished
+}
+
+#[test]
+#[ignore = "takes a minute; see CONTRIBUTING.md"]
+fn a_load_that_stands_still_is_told_and_given_up() {
+    let finished = with_stopped("load.toml", &[]);
+    let notice = "waiting for the load to report its progress: 10 s";
+    assert!(finished.stderr.contains(notice), "{}", finished.stderr);
+    let why = finished.complaint();
+    assert!(why.contains("its progress within 60 s"), "{why}");
+}
