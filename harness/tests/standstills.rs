@@ -28,3 +28,15 @@ fn a_load_that_stands_still_is_told_and_given_up() {
     let why = finished.complaint();
     assert!(why.contains("its progress within 60 s"), "{why}");
 }
+
+#[test]
+#[ignore = "takes half a minute; see CONTRIBUTING.md"]
+fn a_replica_that_keeps_a_fault_from_finding_the_leader_is_named() {
+    let fault = ["--seconds", "8", "--fault", "kill leader at 3s for 1s"];
+    let finished = with_stopped("replica-3.toml", &fault);
+    let (_, why) = finished
+        .complaint()
+        .split_once("the leader is not known after ")
+        .expect(&finished.stderr);
+    assert!(why.contains("replica 3"), "{why}");
+}

@@ -231,47 +231,42 @@ impl Scene<'_> {
 
     /// Those of the replicas that run, in order.
     async fn find(&self, who: &Who) -> anyhow::Result<Vec<ReplicaId>> {
-        let deadline = Instant::now() + FOUND_MAX;
+        let (deadline, seconds) = (Instant::now() + FOUND_MAX, FOUND_MAX.as_secs());
         loop {
             // Drawn faults find replicas in whatever state they are.
             let up: Vec<ReplicaId> = match self.injector.chaos {
                 Some(_) => self.ids.clone(),
                 None => self.up.borrow().iter().copied().collect(),
             };
-            let found: Vec<ReplicaId> = match who {
-                Who::Leader => self.leader(&up).await.into_iter().collect(),
-                Who::Follower => match self.leader(&up).await {
-                    Some(leader) => up
-                        .into_iter()
-                        .find(|id| *id != leader)
-                        .into_iter()
-                        .collect(),
-                    None => Vec::new(),
-                },
-                Who::All => up,
-                Who::Replicas(ids) => up.into_iter().filter(|id| ids.contains(id)).collect(),
-            };
-            if !found.is_empty() {
-                return Ok(found);
-            }
-            let seconds = FOUND_MAX.as_secs();
-            anyhow::ensure!(
-                Instant::now() < deadline,
-                "{}",
-                match who {
-                    Who::Leader | Who::Follower => format!("no leader within {seconds} s"),
-                    Who::All | Who::Replicas(_) =>
-                        format!("none of these replicas was running for {seconds} s"),
+            let why = match (self.among(up, who).await, who) {
+                (Ok(found), _) if !found.is_empty() => return Ok(found),
+                (Ok(_), Who::Leader | Who::Follower) => format!("no leader within {seconds} s"),
+                (Ok(_), Who::All | Who::Replicas(_)) => {
+                    format!("none of these replicas was running for {seconds} s")
                 }
-            );
+                (Err(error), _) => format!("the leader is not known after {seconds} s: {error:#}"),
+            };
+            anyhow::ensure!(Instant::now() < deadline, why);
             sleep(POLL).await;
         }
     }
 
+    async fn among(&self, up: Vec<ReplicaId>, who: &Who) -> anyhow::Result<Vec<ReplicaId>> {
+        Ok(match who {
+            Who::Leader => Vec::from_iter(self.leader(&up).await?),
+            Who::Follower => {
+                let leader = self.leader(&up).await?;
+                Vec::from_iter(leader.and_then(|leader| up.into_iter().find(|id| *id != leader)))
+            }
+            Who::All => up,
+            Who::Replicas(ids) => up.into_iter().filter(|id| ids.contains(id)).collect(),
+        })
+    }
+
     /// Under drawn faults there may be none for long: then it is whoever comes first.
-    async fn leader(&self, up: &[ReplicaId]) -> Option<ReplicaId> {
+    async fn leader(&self, up: &[ReplicaId]) -> anyhow::Result<Option<ReplicaId>> {
         match &self.injector.chaos {
-            Some(chaos) => chaos.leader.get().or(up.first().copied()),
+            Some(chaos) => Ok(chaos.leader.get().or(up.first().copied())),
             None => self.observer.leader(up).await,
         }
     }

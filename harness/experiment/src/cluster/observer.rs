@@ -56,20 +56,23 @@ impl Observer {
         }
     }
 
-    /// The leader, if there is one at the moment among `up`, which run.
-    pub async fn leader(&self, up: &[ReplicaId]) -> Option<ReplicaId> {
+    /// The leader, if there is one at the moment among `up`, which run. Fails if one of them does not answer.
+    pub async fn leader(&self, up: &[ReplicaId]) -> anyhow::Result<Option<ReplicaId>> {
         let Observer::Adapter {
             adapter,
             addresses,
             ids,
         } = self
         else {
-            return leader_of(&self.statuses(up).await.ok()?);
+            return Ok(leader_of(&self.statuses(up).await?));
         };
-        let answer = adapter.ask("leader", &["--addresses", addresses]).await;
+        let answer = adapter.ask("leader", &["--addresses", addresses]).await?;
         // Its place among the addresses, from 1.
-        let position: usize = answer.ok()?.parse().ok()?;
-        ids.get(position.checked_sub(1)?).copied()
+        let index = answer
+            .parse()
+            .ok()
+            .and_then(|place: usize| place.checked_sub(1));
+        Ok(index.and_then(|index| ids.get(index)).copied())
     }
 }
 

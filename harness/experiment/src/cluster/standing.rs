@@ -65,13 +65,17 @@ impl Cluster<'_> {
     pub async fn wait_for_leader(&mut self) -> anyhow::Result<ReplicaId> {
         let ids = self.ids();
         if let Observer::Adapter { .. } = self.observer {
+            let why = "the cluster serves, but names no leader";
+            // Whatever the adapter complains about, it is no fault of the user's command line.
             let leader = self.observer.leader(&ids).await;
-            return leader.context("the cluster serves, but names no leader");
+            return leader
+                .map_err(|error| anyhow::anyhow!("{why}: {error:#}"))?
+                .context(why);
         }
         let deadline = Instant::now() + LEADER_MAX;
         loop {
             self.check().await?;
-            if let Some(leader) = self.observer.leader(&ids).await {
+            if let Ok(Some(leader)) = self.observer.leader(&ids).await {
                 return Ok(leader);
             }
             if Instant::now() < deadline {

@@ -91,7 +91,7 @@ impl<'a, 'c> ReplicaLane<'a, 'c> {
 
     async fn leader(&self) -> Option<ReplicaId> {
         let up: Vec<ReplicaId> = self.cluster.up.borrow().iter().copied().collect();
-        self.scene.leader(&up).await
+        self.scene.leader(&up).await.ok()?
     }
 
     async fn begin_on_data(
