@@ -40,3 +40,12 @@ fn a_replica_that_keeps_a_fault_from_finding_the_leader_is_named() {
         .expect(&finished.stderr);
     assert!(why.contains("replica 3"), "{why}");
 }
+
+#[test]
+#[ignore = "needs root and loop devices; see CONTRIBUTING.md"]
+fn a_replica_that_stands_still_is_no_evidence_of_a_frozen_disk() {
+    let fault = ["--seconds", "20", "--fault", "freeze 3 at 3s for 1s"];
+    let told = with_stopped("replica-3.toml", &fault);
+    let told = told.stdout + &told.stderr;
+    assert!(told.contains("it DID NOT ANSWER"), "{told}");
+}

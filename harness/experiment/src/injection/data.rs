@@ -202,14 +202,15 @@ async fn return_outdated(
     let away_ms = since.elapsed().as_millis();
     cluster.restart(&[id]).await?;
     let back = cluster.converge().await?;
-    let installed = counter_of(cluster, id, metrics::SNAPSHOTS_INSTALLED).await;
+    let installed = answer_of(cluster, id, metrics::SNAPSHOTS_INSTALLED).await;
     let how = match (beyond, installed) {
         (false, _) => "the others still had what it lacked",
-        (true, 0) => "no snapshot was installed",
-        (true, _) => "a snapshot was installed",
+        (true, None) => "it does not answer",
+        (true, Some(0)) => "no snapshot was installed",
+        (true, Some(_)) => "a snapshot was installed",
     };
     Ok(Effect::new(
-        beyond && back && installed > 0,
+        beyond && back && installed > Some(0),
         format!("down for {away_ms} ms; {how}; {}", caught_up(back)),
     ))
 }
@@ -261,11 +262,13 @@ async fn of_others(cluster: &Cluster<'_>, id: ReplicaId, metric: &Metric) -> Vec
     values
 }
 
-/// Zero for whoever does not answer.
-pub async fn counter_of(cluster: &Cluster<'_>, id: ReplicaId, metric: &Metric) -> u64 {
-    let statuses = cluster.observer.statuses(&[id]).await.unwrap_or_default();
-    let value = statuses
-        .get(&id)
-        .and_then(|status| status.metrics.get(metric));
-    value.unwrap_or(0)
+/// Zero for whoever does not answer. Only for waits that have a time limit.
+async fn counter_of(cluster: &Cluster<'_>, id: ReplicaId, metric: &Metric) -> u64 {
+    answer_of(cluster, id, metric).await.unwrap_or(0)
+}
+
+/// `None` if the replica does not answer.
+pub async fn answer_of(cluster: &Cluster<'_>, id: ReplicaId, metric: &Metric) -> Option<u64> {
+    let statuses = cluster.observer.statuses(&[id]).await.ok()?;
+    statuses.get(&id)?.metrics.get(metric)
 }

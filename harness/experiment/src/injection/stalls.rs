@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::Effect;
-use super::data::{caught_up, counter_of};
+use super::data::{answer_of, caught_up};
 use crate::cluster::Cluster;
 use crate::fault::Verb;
 use crate::loop_disks::{SLOW_GOES, SLOW_STOPS, freeze};
@@ -26,7 +26,8 @@ use crate::loop_disks::{SLOW_GOES, SLOW_STOPS, freeze};
 /// Kept until it goes on.
 pub enum Stall {
     Frozen {
-        durable: u64,
+        /// `None` if the replica did not answer.
+        durable: Option<u64>,
     },
     /// Ends when it is told to, and says how often the disks stood still.
     Slow {
@@ -50,7 +51,7 @@ pub async fn begin(
         Verb::Freeze => {
             cluster.freeze(ids, true)?;
             Ok(Stall::Frozen {
-                durable: counter_of(cluster, first, metrics::WAL_DURABLE_LSN).await,
+                durable: answer_of(cluster, first, metrics::WAL_DURABLE_LSN).await,
             })
         }
         Verb::SlowDisk => {
@@ -89,11 +90,18 @@ pub async fn end(
     let (stood_still, evidence) = match stall {
         Stall::Frozen { durable } => {
             // It answers all the time, but nothing more is durable.
-            let now = counter_of(cluster, first, metrics::WAL_DURABLE_LSN).await;
+            let now = answer_of(cluster, first, metrics::WAL_DURABLE_LSN).await;
             cluster.freeze(ids, false)?;
-            let evidence =
-                format!("durable up to record {durable} when it froze and {now} when it thawed");
-            (now == durable, evidence)
+            match durable.zip(now) {
+                Some((then, now)) => (
+                    now == then,
+                    format!("durable up to record {then} when it froze and {now} when it thawed"),
+                ),
+                None => (
+                    false,
+                    "it DID NOT ANSWER while its disk was frozen".to_owned(),
+                ),
+            }
         }
         Stall::Slow { over, stops } => {
             over.set(true);
