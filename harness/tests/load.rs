@@ -321,6 +321,21 @@ fn a_running_cluster_is_loaded_and_its_results_are_those_of_a_run() {
 }
 
 #[test]
+fn a_replica_that_is_missing_is_part_of_the_result() {
+    let folder = directory();
+    let files = Files::make(folder.path(), 3);
+    let mut replicas: Vec<_> = (1..=3).map(|id| files.start(id, true)).collect();
+    let follower = files.leader() % 3;
+    drop(replicas.remove(usize::from(follower)));
+    let target = format!("synod://{}", files.client_config().display());
+    let flags = ["--seconds", "1", "--rate", "10"];
+    let result = load(&target, &folder.path().join("results"), &flags).json();
+    let settings = result["settings"].as_str().expect("text");
+    let missing = format!("replica {} at ", follower + 1);
+    assert!(settings.contains(&missing), "{settings}");
+}
+
+#[test]
 fn reads_of_a_cluster_without_leases_do_not_pass_for_lease_reads() {
     let folder = directory();
     let files = Files::make(folder.path(), 1);

@@ -13,7 +13,7 @@ use synod_node::client_file::ClientFile;
 use synod_node::leadership::with_added_members;
 use synod_node::metrics;
 use synod_node::status::StatusRecord;
-use synod_process::failure::{Unanswered, usage};
+use synod_process::failure::{Unanswered, describe, usage};
 use synod_process::progress::Progress;
 use synod_records::load_file::{ClusterTarget, RedisTarget, Target as Server};
 use synod_records::mix::Mix;
@@ -41,8 +41,8 @@ pub struct Found {
     pub state_machine: String,
     pub durability: Word<Acknowledgement>,
     pub clients: Clients,
-    /// The queries that its replicas had answered by a lease, if they tell.
-    leased: Option<u64>,
+    /// The queries that each of its replicas had answered by a lease, of those that tell.
+    leased: BTreeMap<ReplicaId, u64>,
 }
 
 /// Who plays the clients.
@@ -95,20 +95,12 @@ impl Found {
     }
 
     async fn cluster(path: &Path, replicated: bool) -> anyhow::Result<Found> {
-        // The load process gets the paths of the certificates in a file that lies elsewhere.
-        let file = ClientFile::load(&std::path::absolute(path)?)?;
-        let mut config = with_added_members(file.resolve()?).await?;
-        config.deadline = STATUS_MAX;
-        let replicas = config.replicas.clone();
-        let client = Client::observe(config).map_err(failed)?;
-        let (mut statuses, mut silent) = (BTreeMap::new(), Vec::new());
-        for (id, address) in &replicas {
-            match client.status(*id).await {
-                Ok(status) => drop(statuses.insert(*id, status)),
-                Err(_) => silent.push(format!("replica {} at {address} does not answer", id.0)),
-            }
-        }
-        client.close().await;
+        let file = client_file(path)?;
+        let Answers {
+            statuses,
+            mut silent,
+        } = Answers::of(&file).await?;
+        let listed = statuses.len() + silent.len();
         let leader = leader_of(&statuses).and_then(|leader: ReplicaId| statuses.get(&leader));
         let Some(leader) = leader else {
             silent.push("check that a majority of the replicas runs".into());
@@ -122,7 +114,8 @@ impl Found {
                 path.display()
             ))
         })?;
-        let leased = |status: &ReplicaStatus| status.metrics.get(metrics::QUERIES_LEASED);
+        // The figures of a cluster that lacks a replica are not those of the whole one.
+        silent.insert(0, "as it was found".into());
         let voters = leader.metrics.get(metrics::VOTERS);
         let server = Server::Cluster(ClusterTarget {
             cluster: file.cluster,
@@ -132,26 +125,37 @@ impl Found {
             certificates: file.certificates,
         });
         Ok(Found {
-            subject: subject(System::Synod, "", "as it was found"),
-            replicas: voters.unwrap_or(replicas.len() as u64) as u8,
+            subject: subject(System::Synod, "", &silent.join("; ")),
+            replicas: voters.unwrap_or(listed as u64) as u8,
             state_machine: name,
             durability: match replicated {
                 true => Word::of(Acknowledgement::Replicated),
                 false => unknown(),
             },
             clients: Clients::Own { server, machine },
-            leased: statuses.values().map(leased).sum(),
+            leased: leased(&statuses),
         })
     }
 
     /// After a load. A leader without a lease asks a quorum instead, and its clients can't tell.
     pub async fn lacked_lease(&self, plan: &Plan) -> Option<String> {
         let is_by_lease = |mix: &Mix| mix.reads > 0.0 && mix.consistency == Consistency::Lease;
-        let before = plan.mix.filter(is_by_lease).and(self.leased)?;
-        let after = Found::find(plan, None).await.ok()?.leased?;
-        (after == before).then(|| {
-            "no read was answered by a lease, so these are quorum reads: set `lease_ms` on the replicas".into()
-        })
+        let Target::Synod(path) = &plan.target else {
+            return None;
+        };
+        if !plan.mix.as_ref().is_some_and(is_by_lease) || self.leased.is_empty() {
+            return None;
+        }
+        let unknown = |why| format!("it is not known whether a lease answered these reads: {why}");
+        let asked = async { Answers::of(&client_file(path)?).await };
+        match asked.await {
+            Ok(after) if has_grown(&self.leased, &leased(&after.statuses)) => None,
+            Ok(after) if self.leased.keys().all(|id| after.statuses.contains_key(id)) => Some(
+                "no read was answered by a lease, so these are quorum reads: set `lease_ms` on the replicas".into(),
+            ),
+            Ok(after) => Some(unknown(after.silent.join("; "))),
+            Err(error) => Some(unknown(describe(&error))),
+        }
     }
 
     async fn redis(target: RedisTarget) -> anyhow::Result<Found> {
@@ -165,7 +169,7 @@ impl Found {
                 server: Server::Redis(target),
                 machine: MachineChoice::Kv,
             },
-            leased: None,
+            leased: BTreeMap::new(),
         })
     }
 
@@ -195,7 +199,7 @@ impl Found {
             state_machine: "its own store".into(),
             durability: unknown(),
             clients: Clients::Adapter { program, addresses },
-            leased: None,
+            leased: BTreeMap::new(),
         })
     }
 
@@ -252,6 +256,52 @@ impl Found {
     }
 }
 
+/// What the replicas of a cluster say about themselves.
+struct Answers {
+    statuses: BTreeMap<ReplicaId, ReplicaStatus>,
+    /// A sentence for each of the others.
+    silent: Vec<String>,
+}
+
+impl Answers {
+    async fn of(file: &ClientFile) -> anyhow::Result<Answers> {
+        let mut config = with_added_members(file.resolve()?).await?;
+        config.deadline = STATUS_MAX;
+        let replicas = config.replicas.clone();
+        let client = Client::observe(config).map_err(failed)?;
+        let (mut statuses, mut silent) = (BTreeMap::new(), Vec::new());
+        for (id, address) in &replicas {
+            match client.status(*id).await {
+                Ok(status) => drop(statuses.insert(*id, status)),
+                Err(_) => silent.push(format!("replica {} at {address} does not answer", id.0)),
+            }
+        }
+        client.close().await;
+        Ok(Answers { statuses, silent })
+    }
+}
+
+/// With absolute paths, because the load process gets those of the certificates in a file that lies elsewhere.
+fn client_file(path: &Path) -> anyhow::Result<ClientFile> {
+    ClientFile::load(&std::path::absolute(path)?)
+}
+
+fn leased(statuses: &BTreeMap<ReplicaId, ReplicaStatus>) -> BTreeMap<ReplicaId, u64> {
+    let count = |status: &ReplicaStatus| status.metrics.get(metrics::QUERIES_LEASED);
+    statuses
+        .iter()
+        .filter_map(|(id, status)| Some((*id, count(status)?)))
+        .collect()
+}
+
+/// Whether one of the replicas has counted. One whose count has fallen was restarted, and has counted from zero.
+fn has_grown(before: &BTreeMap<ReplicaId, u64>, after: &BTreeMap<ReplicaId, u64>) -> bool {
+    let differs = |id, count| before.get(id).is_some_and(|before| before != count);
+    after
+        .iter()
+        .any(|(id, count)| *count > 0 && differs(id, count))
+}
+
 fn subject(system: System, version: &str, settings: &str) -> Subject {
     let client = match system {
         System::Synod => "Synod's client library, QUIC with mTLS, exactly-once sessions",
@@ -277,4 +327,24 @@ fn subject(system: System, version: &str, settings: &str) -> Subject {
 
 fn unknown() -> Word<Acknowledgement> {
     Word::from("unknown")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_comes_or_goes_has_not_answered_by_a_lease() {
+        let grown = |before: &[(u8, u64)], after: &[(u8, u64)]| {
+            let by_id = |counts: &[(u8, u64)]| {
+                BTreeMap::from_iter(counts.iter().map(|(id, count)| (ReplicaId(*id), *count)))
+            };
+            has_grown(&by_id(before), &by_id(after))
+        };
+        assert!(grown(&[(1, 5), (2, 0)], &[(1, 5), (2, 1)]));
+        assert!(!grown(&[(1, 5), (2, 0)], &[(2, 0)]), "it is gone");
+        assert!(!grown(&[(2, 0)], &[(1, 5), (2, 0)]), "it is back");
+        assert!(!grown(&[(1, 5)], &[(1, 0)]), "it was restarted");
+        assert!(grown(&[(1, 5)], &[(1, 3)]), "and has answered since");
+    }
 }
