@@ -133,6 +133,8 @@ fn a_sweep_goes_on_where_it_was_interrupted() {
         let text = std::fs::read_to_string(runs.with_file_name(file)).expect("written");
         assert!(text.contains("a replica panicked"), "{file}");
     }
+    std::fs::write(&failure, b"\xff").expect("written");
+    refused(&sweep(), &["failure.txt"]);
     std::fs::remove_file(failure).expect("it was kept");
 
     std::fs::write(result(cut), "{\"schema_version\": 1, \"sys").expect("written");

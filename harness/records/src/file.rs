@@ -30,6 +30,12 @@ pub fn read(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
+/// The same for a file of text.
+pub fn read_text(path: &Path) -> anyhow::Result<Option<String>> {
+    let text = read(path)?.map(String::from_utf8).transpose();
+    text.map_err(|_| usage(format!("{}: is not text", path.display())))
+}
+
 /// A file of a format that has only this version, or `None` if there is no such file.
 pub fn read_versioned<T: DeserializeOwned>(path: &Path, version: u32) -> anyhow::Result<Option<T>> {
     let parsed = read(path)?.map(|bytes| parse(path, &bytes, version..=version));

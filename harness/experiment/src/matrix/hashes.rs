@@ -6,6 +6,7 @@ use std::path::Path;
 use synod_cluster::folder::Executable;
 use synod_process::failure::usage;
 use synod_process::output::write_whole;
+use synod_records::file;
 
 /// In the folder of a sweep, a line for each program that it has measured: its hash and its name.
 const HASHES: &str = "programs.txt";
@@ -17,8 +18,10 @@ pub fn expect_same_programs<'a>(
     programs: impl Iterator<Item = &'a Path>,
 ) -> anyhow::Result<()> {
     let path = directory.join(HASHES);
-    let earlier = std::fs::read_to_string(&path).ok().filter(|_| has_runs);
-    let mut lines = earlier.unwrap_or_default();
+    let mut lines = match has_runs {
+        true => file::read_text(&path)?.unwrap_or_default(),
+        false => String::new(),
+    };
     let noted_bytes = lines.len();
     for program in programs {
         let name = program.file_name().unwrap_or_default().to_string_lossy();
@@ -61,5 +64,7 @@ mod tests {
         assert!(!check(true, "second"));
         assert!(check(false, "third"), "its runs were removed");
         assert!(!check(true, "first"));
+        std::fs::write(directory.path().join(HASHES), b"\xff").unwrap();
+        assert!(!check(true, "first"), "nothing can be compared");
     }
 }

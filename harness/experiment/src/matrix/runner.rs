@@ -1,6 +1,7 @@
 //! Does the runs of a matrix and keeps what they found; what an earlier command did is not done again.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
@@ -148,8 +149,7 @@ impl MatrixRunner<'_> {
                     let why = failure::describe(&error);
                     progress.step(&format!("{head}  {}: FAILED: {why}", turn.point.label()));
                     problems.push(what(&why));
-                    // A run that did not begin has no folder, and may be tried again.
-                    let _ = std::fs::write(self.failure_of(&name), format!("{why}\n"));
+                    self.record_failure(&name, &why)?;
                     unfinished.push(Unfinished { run: name, why });
                 }
             }
@@ -231,7 +231,7 @@ impl MatrixRunner<'_> {
     /// The result and the problems of a run that an earlier command has done. One that failed is not repeated: to try until it passes
     /// would be choosing among results.
     fn earlier(&self, name: &str) -> anyhow::Result<Option<(Option<RunFolder>, Vec<String>)>> {
-        if let Ok(why) = std::fs::read_to_string(self.failure_of(name)) {
+        if let Some(why) = file::read_text(&self.failure_of(name))? {
             let problem = format!("{}; remove its folder to repeat it", why.trim_end());
             return Ok(Some((None, vec![problem])));
         }
@@ -240,6 +240,16 @@ impl MatrixRunner<'_> {
         };
         let problems = run.result.problems.clone();
         Ok(Some((Some(run), problems)))
+    }
+
+    /// Without this record, the run would pass for an interrupted one and be repeated.
+    fn record_failure(&self, name: &str, why: &str) -> anyhow::Result<()> {
+        let path = self.failure_of(name);
+        match std::fs::write(&path, format!("{why}\n")) {
+            // A run that did not begin has no folder, and may be tried again.
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            written => written.with_context(|| format!("{}: cannot be written", path.display())),
+        }
     }
 
     fn failure_of(&self, name: &str) -> PathBuf {
