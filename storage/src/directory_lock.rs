@@ -46,9 +46,11 @@ impl DirectoryLock {
     /// Keeps writers away while the directory is read. The lock file is never created or written, because reading
     /// changes nothing; without one, there is no writer to keep away.
     pub(crate) fn share(directory: &Path) -> Result<Option<DirectoryLock>, OpenError> {
-        match File::open(directory.join(LOCK_FILE)) {
+        let path = directory.join(LOCK_FILE);
+        match File::open(&path) {
             Ok(file) => hold(file, directory, FlockOperation::NonBlockingLockShared).map(Some),
-            Err(_) => Ok(None),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(OpenError::io("opening", path)(error)),
         }
     }
 }
@@ -112,6 +114,15 @@ mod tests {
         drop(reader);
         DirectoryLock::take(directory.path()).unwrap();
         drop(inherited);
+    }
+
+    #[test]
+    fn a_reader_does_without_the_lock_only_if_there_is_none() {
+        let directory = tempfile::tempdir().unwrap();
+        assert!(DirectoryLock::share(directory.path()).unwrap().is_none());
+        // A link to itself cannot be opened, even by root.
+        std::os::unix::fs::symlink(LOCK_FILE, directory.path().join(LOCK_FILE)).unwrap();
+        assert!(DirectoryLock::share(directory.path()).is_err());
     }
 
     #[test]
