@@ -79,3 +79,15 @@ fn what_a_log_lost_since_a_clean_stop_is_noticed() {
         started.complaint()
     );
 }
+
+#[test]
+fn a_stop_that_cannot_be_recorded_is_told_with_its_cause() {
+    let directory = directory();
+    let files = Files::make(directory.path(), 1);
+    let replica = files.start(1, true);
+    std::fs::create_dir(files.data(1).join("stopped.tmp")).expect("made");
+    assert_eq!(replica.stop(), Some(0));
+    let log = std::fs::read_to_string(files.log(1)).expect("its log");
+    let told = |line: &str| line.contains("is not recorded") && line.contains("os error");
+    assert!(log.lines().any(told), "{log}");
+}

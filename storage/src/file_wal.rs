@@ -114,20 +114,21 @@ pub fn open(
 
 impl FileWal {
     /// Makes everything appended durable and records the clean stop on disk, so that the next start can detect missing
-    /// records. After `patience` it gives up, and the next start treats the log as after a crash. Returns whether the
-    /// clean stop was recorded.
-    pub fn finish(mut self, patience: Duration) -> Result<bool, WalError> {
+    /// records. After `patience` it gives up, and the next start treats the log as after a crash. The inner error is
+    /// why the clean stop was not recorded.
+    pub fn finish(mut self, patience: Duration) -> Result<io::Result<()>, WalError> {
         let started = Instant::now();
         let last = self.core.appended();
         while self.durable()? < last {
             if started.elapsed() >= patience {
-                return Ok(false);
+                let why = "the disk has not finished the last writes";
+                return Ok(Err(io::Error::new(io::ErrorKind::TimedOut, why)));
             }
             self.submit();
             std::thread::sleep(FINISH_PAUSE);
         }
         // If this fails, only the additional check is lost. A full disk has no space for the file.
-        Ok(clean_stop::write(&self.plain, &self.identity, last).is_ok())
+        Ok(clean_stop::write(&self.plain, &self.identity, last))
     }
 
     /// Promises that only this thread uses, finishes and drops the WAL from now on. In return, the disk does not wake the thread unless

@@ -322,11 +322,8 @@ impl<N: Links, M: StateMachine> Node for Member<N, M> {
 
     async fn close(self) -> anyhow::Result<()> {
         let (wal, _notice) = self.close_all_but_wal(WAITS_FOR_DISK.to_owned()).await;
-        if !wal.finish(FINISH_MAX)? {
-            tracing::warn!(
-                "the disk has not finished the last writes, or has no room to say so: the next start takes the log as after \
-                 a crash"
-            );
+        if let Err(error) = wal.finish(FINISH_MAX)? {
+            tracing::warn!(%error, "the clean stop is not recorded: the next start takes the log as after a crash");
         }
         Ok(())
     }
