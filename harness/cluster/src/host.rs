@@ -5,12 +5,14 @@
 
 mod copies;
 
+use std::io::ErrorKind;
 use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use synod_process::failure::one_line;
+use synod_process::log::note;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
@@ -22,6 +24,8 @@ pub use copies::within;
 
 /// Far beyond what any short command takes.
 pub const COMMAND_MAX: Duration = Duration::from_secs(90);
+/// The user is told of a host that takes longer.
+const PATIENCE: Duration = Duration::from_secs(10);
 /// Of what a host says about a failure.
 const COMPLAINT_CHARS_MAX: usize = 400;
 
@@ -112,8 +116,25 @@ impl Host {
 
     /// Runs a short command to its end, whatever that is.
     pub async fn output(&self, words: &[&str]) -> anyhow::Result<Output> {
-        self.finish(words, self.command(words).stdin(Stdio::null()), COMMAND_MAX)
+        self.waited_for("finish a command", self.output_without_notice(words))
             .await
+    }
+
+    /// The same for a command that is meant to wait, whose caller tells the user what for.
+    pub async fn output_without_notice(&self, words: &[&str]) -> anyhow::Result<Output> {
+        let output = output_within(self.command(words).stdin(Stdio::null()), COMMAND_MAX).await;
+        self.answer(output.map_err(|error| {
+            let hint = match error.kind() {
+                ErrorKind::TimedOut => {
+                    format!(
+                        "; does the disk that holds {} hang?",
+                        self.entry.data.display()
+                    )
+                }
+                _ => String::new(),
+            };
+            anyhow::anyhow!("host {}: `{}` failed: {error}{hint}", self.name(), words[0])
+        })?)
     }
 
     /// A POSIX shell script; `$0` and on are `words`.
@@ -123,15 +144,19 @@ impl Host {
         self.run(&all).await
     }
 
-    async fn finish(
-        &self,
-        words: &[&str],
-        command: &mut Command,
-        max: Duration,
-    ) -> anyhow::Result<Output> {
+    /// Tells the user which host is waited for, if that takes long.
+    async fn waited_for<T>(&self, task: &str, work: impl Future<Output = T>) -> T {
+        tokio::pin!(work);
+        if let Ok(done) = tokio::time::timeout(PATIENCE, &mut work).await {
+            return done;
+        }
+        note!("waiting for host {} to {task}", self.name());
+        work.await
+    }
+
+    /// What a command has printed itself. Fails if it was never run.
+    fn answer(&self, output: Output) -> anyhow::Result<Output> {
         let name = self.name();
-        let output = output_within(command, max).await;
-        let output = output.with_context(|| format!("host {name}: `{}` failed", words[0]))?;
         match &self.way {
             Way::Ssh(ssh) if output.status.code() == Some(ssh::FAILED) => {
                 let error = ssh.explain(&output.stderr);

@@ -345,7 +345,7 @@ impl Change<'_> {
             if self.arguments.dry_run {
                 words.push("--dry-run");
             }
-            let output = on.host().output(&words).await?;
+            let output = on.host().output_without_notice(&words).await?;
             if output.status.success() {
                 return Ok(());
             }

@@ -240,11 +240,15 @@ pub fn folders(placed: &[Placed]) -> Vec<Folder> {
     of_hosts.map(|here| here[0].folder.clone()).collect()
 }
 
-/// Brings this build to the hosts that were set up by another one. What fails here shows when their replicas are asked.
+/// Brings this build to the hosts that were set up by another one. Where that fails, their replicas can't be asked.
 pub async fn install_everywhere(placed: &[Placed], executable: &Arc<Executable>) {
     each(folders(placed), |folder| {
         let executable = Arc::clone(executable);
-        async move { drop(folder.install(&executable).await) }
+        async move {
+            if let Err(error) = folder.install(&executable).await {
+                note!("{}", describe(&error));
+            }
+        }
     })
     .await;
 }

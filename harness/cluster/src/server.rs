@@ -135,8 +135,12 @@ impl Server {
     async fn answer(&mut self) -> anyhow::Result<Answer> {
         let name = &self.name;
         let line = tokio::time::timeout(ANSWER_MAX, self.stdout.next_line()).await;
-        let line = line
-            .with_context(|| format!("host {name}: no answer within {} s", ANSWER_MAX.as_secs()))?;
+        let line = line.with_context(|| {
+            format!(
+                "host {name}: no answer within {} s: does its disk hang?",
+                ANSWER_MAX.as_secs()
+            )
+        })?;
         match line.with_context(|| format!("host {name}: no answer"))? {
             Some(line) => serde_json::from_str(&line).with_context(|| {
                 format!("host {name}: `{line}` is not an answer of this version of synod")

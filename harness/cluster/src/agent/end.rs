@@ -40,7 +40,7 @@ fn end_all(executables: &Path, terminate_max: Duration) -> anyhow::Result<()> {
         let kill_max = terminate_max + KILL_MAX;
         anyhow::ensure!(
             elapsed < kill_max,
-            "process {first} does not end within {} s of SIGKILL",
+            "process {first} does not end within {} s of SIGKILL: does its disk hang?",
             KILL_MAX.as_secs()
         );
         let (signal, until) = match elapsed < terminate_max {

@@ -166,7 +166,8 @@ fn wait_ready(arguments: &StartArguments) -> anyhow::Result<String> {
         let waited = READY_MAX.as_secs();
         anyhow::ensure!(
             started.elapsed() < READY_MAX,
-            "it is not ready after {waited} s"
+            "it is not ready after {waited} s: does its disk hang? Its log ends with: {}",
+            last_line(&arguments.log)
         );
         std::thread::sleep(POLL);
     }

@@ -36,7 +36,7 @@ pub fn run(arguments: &SignalArguments) -> anyhow::Result<Stopped> {
     let ended = ends_within(&handle, KILL_MAX)?;
     anyhow::ensure!(
         ended,
-        "process {} does not end within {} s of SIGKILL",
+        "process {} does not end within {} s of SIGKILL: does its disk hang?",
         process.pid,
         KILL_MAX.as_secs()
     );

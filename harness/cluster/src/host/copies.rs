@@ -1,6 +1,7 @@
 //! Files that go to a host or come from it, through the pipes of a command.
 
-use std::io::{self, Write};
+use std::future::pending;
+use std::io::{self, Read, Write};
 use std::path::Path;
 use std::pin::Pin;
 use std::process::{Output, Stdio};
@@ -13,8 +14,8 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite, AsyncWriteExt, BufRea
 use super::{COMMAND_MAX, Host, reason};
 use crate::answer::skip_to_mark;
 
-/// A slow line carries the executable in this time.
-const COPY_MAX: Duration = Duration::from_secs(900);
+/// A slow line carries a file of results in this time.
+const FETCH_MAX: Duration = Duration::from_secs(900);
 const CARRY_BYTES: usize = 256 << 10;
 
 impl Host {
@@ -22,38 +23,56 @@ impl Host {
     pub async fn put(&self, from: &Path, to: &str, mode: &str) -> anyhow::Result<()> {
         let open = || {
             let file = std::fs::File::open(from)?;
-            let length = file.metadata()?.len();
-            Ok::<_, std::io::Error>((file, length.to_string()))
+            io::Result::Ok((file.metadata()?.len(), file))
         };
-        let (file, length) =
+        let (length, file) =
             open().with_context(|| format!("{}: cannot be read", from.display()))?;
-        let words = put_words(to, mode, &length);
-        let output = self
-            .finish(&words, self.command(&words).stdin(file), COPY_MAX)
-            .await?;
-        self.copied(to, &output)
+        let length = length.to_string();
+        self.put_unless_silent(file, to, &put_words(to, mode, &length), COMMAND_MAX)
+            .await
     }
 
     /// Makes `to` with these contents.
     pub async fn put_text(&self, text: &str, to: &str, mode: &str) -> anyhow::Result<()> {
         let length = text.len().to_string();
-        let words = put_words(to, mode, &length);
-        let mut command = self.command(&words);
+        self.put_unless_silent(
+            text.as_bytes(),
+            to,
+            &put_words(to, mode, &length),
+            COMMAND_MAX,
+        )
+        .await
+    }
+
+    /// Feeds the command that writes `to`. That may take any time, as long as it goes on.
+    async fn put_unless_silent(
+        &self,
+        from: impl Read,
+        to: &str,
+        words: &[&str],
+        silence_max: Duration,
+    ) -> anyhow::Result<()> {
+        let unwritten = || format!("host {}: {to} cannot be written", self.name());
+        let mut command = self.command(words);
         command
             .stdin(Stdio::piped())
-            .stdout(Stdio::null())
+            .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let mut child = command
-            .spawn()
-            .with_context(|| format!("host {}: nothing can be copied", self.name()))?;
-        if let Some(mut stdin) = child.stdin.take() {
-            // A shell that ended early says why on stderr.
-            let _ = stdin.write_all(text.as_bytes()).await;
-        }
-        let output = tokio::time::timeout(COMMAND_MAX, child.wait_with_output())
-            .await
-            .with_context(|| format!("host {}: copying {to} takes too long", self.name()))??;
-        self.copied(to, &output)
+        let mut child = command.spawn().with_context(unwritten)?;
+        let stdin = child.stdin.take().context("no stdin")?;
+        let stands_still = async {
+            feed(from, stdin, silence_max).await?;
+            within(silence_max, pending()).await
+        };
+        let ended = async {
+            tokio::select! {
+                biased;
+                output = child.wait_with_output() => output,
+                error = stands_still => error,
+            }
+        };
+        let output = self.waited_for(&format!("receive {to}"), ended).await;
+        self.copied(to, &self.answer(output.with_context(unwritten)?)?)
     }
 
     fn copied(&self, to: &str, output: &Output) -> anyhow::Result<()> {
@@ -77,7 +96,7 @@ impl Host {
         let file = std::fs::File::create(to).with_context(unwritten)?;
         let words = ["cat", "--", from];
         let carried = self.carry(&words, Whole(file));
-        let output = tokio::time::timeout(COPY_MAX, carried)
+        let output = tokio::time::timeout(FETCH_MAX, carried)
             .await
             .with_context(|| format!("host {}: fetching {from} takes too long", self.name()))??;
         self.succeeded(&words, &output)
@@ -127,6 +146,23 @@ impl Host {
         let ((), output) = tokio::try_join!(carrying, child.wait_with_output())
             .with_context(|| format!("host {name}: nothing can be fetched"))?;
         Ok(output)
+    }
+}
+
+/// Ends when all is written, or when the reader has ended, which says why by itself.
+async fn feed(
+    mut from: impl Read,
+    mut to: impl AsyncWrite + Unpin,
+    silence_max: Duration,
+) -> io::Result<()> {
+    let mut bytes = vec![0; CARRY_BYTES];
+    loop {
+        let length = from.read(&mut bytes)?;
+        match within(silence_max, to.write_all(&bytes[..length])).await {
+            Ok(()) if length > 0 => {}
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => return Err(error),
+            Ok(()) | Err(_) => return Ok(()),
+        }
     }
 }
 
@@ -207,12 +243,23 @@ mod tests {
         let host = Host::connect(here(directory.path()), &settings).await;
         let (words, max) = (["sleep", "600"], Duration::from_millis(20));
         let host = host.unwrap();
-        let copied = host.carry_unless_silent(&words, Vec::new(), max).await;
-        let error = format!("{:#}", copied.unwrap_err());
-        assert!(
-            error.starts_with("host here: ") && error.contains("stood still"),
-            "{error}"
-        );
+        let copies = [
+            host.carry_unless_silent(&words, Vec::new(), max)
+                .await
+                .map(drop),
+            // The pipe takes all of the one, and never all of the other.
+            host.put_unless_silent(io::empty(), "short", &words, max)
+                .await,
+            host.put_unless_silent(io::repeat(0), "long", &words, max)
+                .await,
+        ];
+        for copied in copies {
+            let error = format!("{:#}", copied.unwrap_err());
+            assert!(
+                error.starts_with("host here: ") && error.contains("stood still"),
+                "{error}"
+            );
+        }
     }
 
     #[tokio::test]
