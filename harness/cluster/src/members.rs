@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
 use serde_json::json;
 use synod_process::failure::{describe, usage};
 use synod_process::log::note;
@@ -261,7 +262,9 @@ impl Change<'_> {
             match gone.first() {
                 Some(first) => {
                     let table = network::table(self.inventory);
-                    clean_up(&gone, &first.folder, &table, &started, &executable).await
+                    let cleaned = clean_up(&gone, &first.folder, &table, &started, &executable).await;
+                    let path = first.folder.path();
+                    cleaned.with_context(|| format!("host {host} has left the cluster, but its folder {path} is still to be deleted"))
                 }
                 None => {
                     let name = folder_name(self.inventory);
