@@ -149,3 +149,33 @@ fn a_cluster_is_not_forgotten_through_an_inventory_that_does_not_lead_to_it() {
     assert_eq!(down.code, Some(0), "{}", down.stderr);
     assert!(!state.exists() && !out.join("data/3/synod-lab").exists());
 }
+
+#[test]
+fn replicas_that_have_ended_are_the_reason_why_none_leads() {
+    let _turn = one_at_a_time();
+    let directory = directory();
+    make_data(directory.path());
+    let lab = inventory(directory.path());
+    let cluster = |words: &[&str]| run(&[&["cluster", "--inventory", &lab], words].concat());
+    // Nothing is asserted until the replicas have been ended.
+    let steps = [
+        &["up"][..],
+        &["kill", "h2"],
+        &["kill", "h3"],
+        &["kill", "leader"],
+        &["down"],
+    ];
+    let [up, _, _, leaderless, down] = steps.map(cluster);
+    assert_eq!(
+        [up.code, down.code],
+        [Some(0); 2],
+        "{}{}",
+        up.stderr,
+        down.stderr
+    );
+    let why = leaderless.complaint();
+    assert!(
+        why.contains("on host h3 is not running (its log ends with: "),
+        "{why}"
+    );
+}

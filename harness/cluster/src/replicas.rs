@@ -128,7 +128,23 @@ impl Placed {
     }
 
     pub fn pid_file(&self) -> String {
-        self.folder.file(&format!("{}.pid", self.name()))
+        self.file("pid")
+    }
+
+    fn file(&self, suffix: &str) -> String {
+        self.folder.file(&format!("{}.{suffix}", self.name()))
+    }
+
+    /// Why it has no status in this state.
+    pub fn problem(&self, state: &ReplicaState) -> Option<String> {
+        let name = format!("replica {} on host {}", self.id.0, self.host().name());
+        match state.pid {
+            None => Some(format!("{name} is not running")),
+            Some(_) => Some(format!(
+                "{name} does not answer: {}",
+                state.problem.as_ref()?
+            )),
+        }
     }
 
     /// Starts it and waits until it is ready.
@@ -139,8 +155,7 @@ impl Placed {
         flags: &[&str],
     ) -> anyhow::Result<()> {
         let name = self.name();
-        let file = |suffix: &str| self.folder.file(&format!("{name}.{suffix}"));
-        let (pid, out, log, config) = (self.pid_file(), file("out"), file("log"), file("toml"));
+        let [pid, out, log, config] = ["pid", "out", "log", "toml"].map(|suffix| self.file(suffix));
         let unit = format!("synod-{cluster}-{name}");
         let mut words = vec![
             executable,
@@ -286,16 +301,39 @@ pub async fn wait_for_leader(placed: &[Placed], executable: &Executable) -> anyh
         if let Some(leader) = leader(&states) {
             return Ok(leader.clone());
         }
-        let late = Instant::now() >= deadline;
-        let each: Vec<_> = states.into_iter().map(|(_, state)| state).collect();
-        let each = all(each)?;
-        let waited = LEADER_MAX.as_secs();
-        let remedy = "can the hosts reach each other? `synod cluster check` measures it";
-        anyhow::ensure!(
-            !late,
-            "no leader within {waited} s ({} replicas run); {remedy}",
-            each.len()
-        );
+        let (replicas, states): (Vec<_>, Vec<_>) = states.into_iter().unzip();
+        let states = all(states)?;
+        if Instant::now() >= deadline || states.iter().all(|state| state.pid.is_none()) {
+            anyhow::bail!(
+                "no replica leads: {}",
+                why_none_leads(&replicas, &states).await
+            );
+        }
         tokio::time::sleep(POLL).await;
     }
+}
+
+async fn why_none_leads(replicas: &[Placed], states: &[ReplicaState]) -> String {
+    let mut problems = Vec::new();
+    for (replica, state) in replicas.iter().zip(states) {
+        let Some(mut problem) = replica.problem(state) else {
+            continue;
+        };
+        // The log goes with a cluster that does not come up.
+        let log = replica.file("log");
+        let line = replica.host().run(&["tail", "-n", "1", &log]).await;
+        let line = complaint(line.unwrap_or_default().as_bytes());
+        if !line.is_empty() {
+            problem += &format!(" (its log ends with: {line})");
+        }
+        problems.push(problem);
+    }
+    let running = replicas.len() - problems.len();
+    if 2 * running > replicas.len() {
+        problems.push(format!(
+            "{running} have answered for {} s: can their hosts reach each other? `synod cluster check` measures it",
+            LEADER_MAX.as_secs()
+        ));
+    }
+    problems.join("; ")
 }

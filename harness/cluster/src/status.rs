@@ -46,18 +46,14 @@ pub async fn run(inventory: &Inventory, state: &State, json: bool) -> anyhow::Re
 }
 
 fn problem(replica: &Placed, state: &anyhow::Result<ReplicaState>) -> Option<String> {
-    let (id, host) = (replica.id.0, replica.host().name());
+    let host = replica.host().name();
     match state {
         Err(error) => Some(describe(error)),
         Ok(state) if state.pid.is_none() => Some(format!(
-            "replica {id} on host {host} is not running: `synod cluster restart {host}` starts it"
+            "{}: `synod cluster restart {host}` starts it",
+            replica.problem(state)?
         )),
-        Ok(state) => {
-            let problem = state.problem.as_ref()?;
-            Some(format!(
-                "replica {id} on host {host} does not answer: {problem}"
-            ))
-        }
+        Ok(state) => replica.problem(state),
     }
 }
 

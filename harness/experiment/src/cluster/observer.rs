@@ -42,10 +42,8 @@ impl Observer {
                 let asked = asked.map(|(_, on_host)| on_host.clone()).collect();
                 let states = each(asked, |OnHost { placed, agent }| async move {
                     let state = placed.state(&agent).await?;
-                    let name = format!("replica {} on host {}", placed.id.0, placed.host().name());
-                    anyhow::ensure!(state.pid.is_some(), "{name} is not running");
-                    if let Some(problem) = state.problem {
-                        anyhow::bail!("{name} does not answer: {problem}");
+                    if let Some(problem) = placed.problem(&state) {
+                        anyhow::bail!(problem);
                     }
                     let status = state.status.context("a running replica has a status")?;
                     Ok((placed.id, status.into()))
