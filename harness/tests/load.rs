@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use synod_records::load_result::READ_PROBLEM;
 
-use crate::common::disturb::{children, id_of};
+use crate::common::disturb::{child_with, children, id_of};
 use crate::common::{Files, Finished, directory, free_port, one_at_a_time, run, synod, wait_until};
 use stub::{Faults, Stub};
 
@@ -378,7 +378,14 @@ fn an_interrupted_load_tells_what_it_has_measured() {
     let mut lines = lines.map_while(Result::ok);
     let measured = lines.by_ref().find(|line| line.contains(" measured "));
     assert!(measured.is_some());
-    kill_process(Pid::from_child(&child), Signal::INT).expect("our child");
+    // While the load stands still, there is time to be impatient.
+    let load = child_with(child.id(), "load-process");
+    kill_process(load, Signal::STOP).expect("it is of our child");
+    for answer in ["waiting for what is under way", "still cleaning up"] {
+        kill_process(Pid::from_child(&child), Signal::INT).expect("our child");
+        assert!(lines.any(|line| line.contains(answer)), "{answer}");
+    }
+    kill_process(load, Signal::CONT).expect("it is of our child");
     let rest: Vec<String> = lines.collect();
     let output = child.wait_with_output().expect("our child");
     assert_eq!(output.status.code(), Some(1), "{rest:?}");

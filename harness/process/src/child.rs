@@ -50,7 +50,7 @@ pub fn output(command: &mut Command, stderr: Stderr) -> anyhow::Result<Output> {
     let lost = || format!("{name} was lost");
     while child.try_wait().with_context(lost)?.is_none() {
         if interrupt::is_heard() {
-            kill_process(Pid::from_child(&child), Signal::TERM).with_context(lost)?;
+            tell_to_end(&child).with_context(lost)?;
             break;
         }
         std::thread::sleep(POLL);
@@ -62,6 +62,12 @@ pub fn output(command: &mut Command, stderr: Stderr) -> anyhow::Result<Output> {
         stdout: content(out)?,
         stderr: content(errors)?,
     })
+}
+
+/// A process that is stopped gets SIGTERM only when it goes on.
+fn tell_to_end(child: &Child) -> rustix::io::Result<()> {
+    kill_process(Pid::from_child(child), Signal::TERM)?;
+    kill_process(Pid::from_child(child), Signal::CONT)
 }
 
 /// Like [`Command::output`], for a program that is not ours and may hang. It is killed after `max`, and the error is [`too_slow`].
@@ -154,6 +160,17 @@ mod tests {
         assert_eq!(ended.unwrap().stdout.len(), 300_000);
         let error = run("exec sleep 60", Duration::from_millis(50)).unwrap_err();
         assert_eq!(error.to_string(), "it did not end within 0.05 s");
+    }
+
+    #[test]
+    fn a_program_that_is_stopped_ends_when_it_is_told_to() {
+        let script = "trap 'exit 7' TERM; kill -STOP $$; exit 1";
+        let mut child = Command::new("sh").args(["-c", script]).spawn().unwrap();
+        let stopped = rustix::process::WaitOptions::UNTRACED;
+        rustix::process::waitpid(Some(Pid::from_child(&child)), stopped).unwrap();
+        tell_to_end(&child).unwrap();
+        let ended = wait_or_kill(&mut child, Duration::from_secs(60));
+        assert_eq!(ended.unwrap().code(), Some(7));
     }
 
     #[test]

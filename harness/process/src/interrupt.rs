@@ -11,7 +11,10 @@ use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
+use crate::log::note;
 use crate::proc_fs::mask;
+
+const BY_CTRL_C: &str = "interrupted";
 
 /// A signal ended the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -94,11 +97,15 @@ fn start() -> anyhow::Result<Heard> {
             let _ = ready.send(Ok(()));
             loop {
                 let word = tokio::select! {
-                    _ = interrupt.recv() => "interrupted",
+                    _ = interrupt.recv() => BY_CTRL_C,
                     _ = terminate.recv() => "terminated",
                     Some(_) = async { hangup.as_mut()?.recv().await } => "the terminal was closed",
                 };
-                sender.send_replace(Some(Interrupted(word)));
+                let earlier = sender.send_replace(Some(Interrupted(word)));
+                // The other signals may arrive twice by themselves.
+                if earlier.is_some() && word == BY_CTRL_C {
+                    note!("still cleaning up; ctrl-\\ quits at once, without cleaning up");
+                }
             }
         });
     };
