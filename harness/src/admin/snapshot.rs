@@ -65,7 +65,7 @@ pub async fn run(config: &ClientConfig, wanted: &SnapshotArguments) -> anyhow::R
 async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Result<Taken> {
     let first = caught_up(client, replica, wait).await?;
     let (began, id) = (Instant::now(), replica.0);
-    let mut asked_after = None;
+    let (mut asked_after, mut is_told) = (None, false);
     loop {
         let status = client.status(replica).await.map_err(failed)?;
         let value = |metric| status.metrics.get(metric).unwrap_or(0);
@@ -96,6 +96,12 @@ async fn take(client: &Client, replica: ReplicaId, wait: Duration) -> anyhow::Re
             let why =
                 format!("replica {id} has no new snapshot after {seconds} s: its log says why");
             return Err(Unanswered(why).into());
+        }
+        if began.elapsed() >= PATIENCE && !std::mem::replace(&mut is_told, true) {
+            note!(
+                "waiting for replica {id} to write its snapshot, at most {} s",
+                wait.as_secs()
+            );
         }
         tokio::time::sleep(POLL).await;
     }
