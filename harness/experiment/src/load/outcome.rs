@@ -1,6 +1,5 @@
 //! The result of a load, in the record of a run.
 
-use synod_node::metrics;
 use synod_process::environment::Environment;
 use synod_process::numbers::time;
 use synod_process::progress::{counted, thousands};
@@ -17,7 +16,7 @@ use super::found::Found;
 use super::plan::Plan;
 use crate::run::outcome::{rate_not_held, unanswered};
 use crate::run::punctuality;
-use crate::run::table::{acknowledged_row, speed_rows};
+use crate::run::table::{acknowledged_rows, speed_rows};
 
 /// What the clients saw of a system of which nothing else is known.
 pub fn result(plan: &Plan, found: &Found, machine: Environment, load: LoadResult) -> RunResult {
@@ -115,16 +114,7 @@ pub fn table(plan: &Plan, result: &RunResult) -> String {
         ),
     );
     rows.blank();
-    acknowledged_row(&mut rows, result);
-    let resent = result.client_counters.get(metrics::client::RESENT.name);
-    let resent = resent.copied().unwrap_or(0);
-    if resent > 0 {
-        let text = format!(
-            "{} after a broken connection; each may have been executed twice",
-            thousands(resent)
-        );
-        rows.row("sent again", &text);
-    }
+    acknowledged_rows(&mut rows, result);
     if let Some(history) = &result.history {
         rows.row("linearizable", &history.summary(result.acknowledged_total));
         if let Some(finding) = &history.finding {

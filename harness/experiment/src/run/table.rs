@@ -8,6 +8,7 @@ use synod_engine::metrics::{
 };
 use synod_node::choices::Acknowledgement;
 use synod_node::metrics::LONGEST_TURN_US;
+use synod_node::metrics::client::RESENT;
 use synod_node::turn_watch::longest_part;
 use synod_process::numbers::time;
 use synod_process::progress::{counted, thousands};
@@ -334,7 +335,7 @@ fn minute_rows(rows: &mut Rows, result: &RunResult) {
     rows.blank();
 }
 
-pub fn acknowledged_row(rows: &mut Rows, result: &RunResult) {
+pub fn acknowledged_rows(rows: &mut Rows, result: &RunResult) {
     rows.row(
         "acknowledged",
         &format!(
@@ -344,10 +345,20 @@ pub fn acknowledged_row(rows: &mut Rows, result: &RunResult) {
             thousands(result.failed)
         ),
     );
+    // The others have sessions, so what their clients send again is executed once.
+    let lacks_sessions = result.system.known().is_some_and(System::is_external);
+    let resent = result.client_counters.get(RESENT.name);
+    if let Some(resent) = resent.filter(|resent| lacks_sessions && **resent > 0) {
+        let commands = counted(*resent, "command");
+        rows.row(
+            "sent again",
+            &format!("{commands} after an error or a silence; each may have been executed twice"),
+        );
+    }
 }
 
 fn check_rows(rows: &mut Rows, result: &RunResult) {
-    acknowledged_row(rows, result);
+    acknowledged_rows(rows, result);
     if let Some(check) = &result.verification {
         rows.row("checked", &checked(result, check));
         if check.power_cuts == 0 {
@@ -434,5 +445,23 @@ mod tests {
         });
         assert_eq!(never, "");
         assert!(twice.contains("2 times, so that a replica"), "{twice}");
+    }
+
+    #[test]
+    fn only_systems_without_sessions_may_execute_a_command_twice() {
+        let is_told = |system| {
+            let result = RunResult {
+                system: synod_records::word::Word::of(system),
+                client_counters: [(RESENT.name.to_owned(), 3)].into(),
+                ..RunResult::default()
+            };
+            let mut rows = Rows::default();
+            acknowledged_rows(&mut rows, &result);
+            rows.text.contains("executed twice")
+        };
+        assert_eq!(
+            [System::Synod, System::Etcd, System::Redis].map(is_told),
+            [false, true, true]
+        );
     }
 }
