@@ -11,6 +11,7 @@ use synod_engine::random::SplitMix64;
 use synod_load::open_loop::OpenLoop;
 use synod_load::schedule::Schedule;
 use synod_load::{ClientEnd, QueryTotals, Shared};
+use synod_process::log::note;
 use synod_records::load_result::READ_PROBLEM;
 use synod_records::verdict::ClientAccount;
 
@@ -61,6 +62,8 @@ pub struct Tally {
     reads: QueryTotals,
     retries: u64,
     unanswered: u64,
+    /// Writes that had more than one attempt.
+    resent: u64,
     /// Why the last write that failed did.
     error: Option<String>,
 }
@@ -93,7 +96,11 @@ impl<T: Target> ClientLoop<T> {
             queries: tally.reads,
             backlog_max: offered.map_or(0, |offered| offered.backlog_max),
             offered,
-            counters: vec![("retries", tally.retries), ("unanswered", tally.unanswered)],
+            counters: vec![
+                ("retries", tally.retries),
+                ("unanswered", tally.unanswered),
+                ("resent", tally.resent),
+            ],
             error: error.map(|error| format!("client {}: {error}", self.tag)),
         }
     }
@@ -169,6 +176,12 @@ impl<T: Target> ClientLoop<T> {
     }
 
     fn note(&mut self, shared: &Shared, done: Done) {
+        if let Some(why) = &done.setback
+            && self.tally.retries == 0
+        {
+            note!("client {}: its first retry was after this: {why}", self.tag);
+        }
+        self.tally.resent += u64::from(done.retries > 0 && !done.is_read);
         self.tally.retries += done.retries;
         self.tally.unanswered += done.unanswered;
         shared.outstanding.set(shared.outstanding.get() - 1);

@@ -66,6 +66,8 @@ pub struct Done {
     pub retries: u64,
     /// Of those before a retry, how many brought no answer at all.
     pub unanswered: u64,
+    /// Why the first attempt was repeated, if it was.
+    pub setback: Option<String>,
     /// Why it failed, if it did.
     pub error: Option<String>,
 }
@@ -85,6 +87,7 @@ impl Command {
             is_read: self.value.is_none(),
             retries: 0,
             unanswered: 0,
+            setback: None,
             error: None,
         };
         let phase = (self.number % u64::from(PHASES)) as u32;
@@ -118,6 +121,7 @@ impl Command {
                 done.error = Some(error);
                 return done;
             }
+            done.setback.get_or_insert(error);
             sleep(PAUSE + PAUSE * phase / PHASES).await;
             limit = match done.retries {
                 0 => patience.second(),
@@ -179,9 +183,10 @@ mod tests {
             start_ns: 0,
             value,
         };
-        command
+        let done = command
             .run(Rc::clone(&target), Patience::default(), Duration::MAX)
             .await;
+        assert_eq!(done.setback.as_deref(), Some("refused"));
         let attempts = target.0.borrow();
         let gaps = attempts.windows(2).map(|pair| pair[1] - pair[0]);
         assert!(gaps.eq([PAUSE, PAUSE, PAUSE, RETRY_PATIENCE + PAUSE]));
