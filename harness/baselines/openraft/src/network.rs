@@ -132,7 +132,7 @@ where
                 biased;
                 reply = self.replies.recv(), if waiting => {
                     self.in_flight_bytes -= self.in_flight.pop_front().unwrap_or(0);
-                    return reply.map(Ok);
+                    return Some(reply.ok_or_else(|| NetworkError::from_string("the link was broken").into()));
                 }
                 request = request(&mut self.requests), if sending => match request {
                     Some(request) => {
@@ -172,7 +172,7 @@ where
 
 impl<S> Drop for Appending<S> {
     fn drop(&mut self) {
-        self.shared.lock().streams.remove(&self.id);
+        self.shared.lock().streams.remove(&(self.peer, self.id));
         if self.requests.take().is_some() {
             let id = self.id;
             self.shared
@@ -192,7 +192,7 @@ impl NetStreamAppend<Types> for Peer {
     {
         let id = self.shared.next_id();
         let (sender, replies) = mpsc::unbounded_channel();
-        self.shared.lock().streams.insert(id, sender);
+        self.shared.lock().streams.insert((self.peer, id), sender);
         let appending = Appending {
             shared: Arc::clone(&self.shared),
             peer: self.peer,
@@ -260,5 +260,33 @@ impl NetTransferLeader<Types> for Peer {
 impl NetBackoff<Types> for Peer {
     fn backoff(&self) -> Option<Backoff> {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use synod_baseline_shell::Recovered;
+
+    use super::*;
+    use crate::types::Members;
+
+    #[tokio::test]
+    async fn a_new_link_fails_the_requests_to_its_peer_without_a_timer() {
+        let shared = Shared::new(Recovered::default(), Members::default(), 0);
+        let request = AppendEntriesRequest {
+            vote: Vote::new_committed(1, 1),
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        let mut peer = Factory::new(Arc::clone(&shared), &Config::default()).peer(2, Lane::Data);
+        let answers = peer.stream_append(stream::iter([request]), RPCOption::new(Duration::MAX));
+        let mut answers = answers.await.unwrap();
+        shared.break_streams(ReplicaId(3));
+        assert!(answers.next().now_or_never().is_none());
+        shared.break_streams(ReplicaId(2));
+        let answer = answers.next().now_or_never();
+        assert!(matches!(answer, Some(Some(Err(RPCError::Network(_))))));
     }
 }

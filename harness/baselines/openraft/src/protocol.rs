@@ -23,7 +23,7 @@ use synod_engine::output::Leadership;
 use synod_engine::seams::WalRead;
 use tokio::sync::mpsc;
 
-use crate::codec;
+use crate::codec::{self, Rpc};
 use crate::log_store::LogStore;
 use crate::machine::Machine;
 use crate::network::Factory;
@@ -36,6 +36,8 @@ const LOOK_IN_NS: u64 = 100_000_000;
 /// The interval is also the time that the library gives a heartbeat to be answered.
 const HEARTBEAT_MS: u64 = 100;
 
+/// Twice what a stream has in flight, which also limits its bytes.
+const EARLY_MAX: usize = 512;
 /// The pause after the library could not say that this replica leads.
 const CONFIRM_AGAIN: Duration = Duration::from_millis(5);
 
@@ -48,6 +50,8 @@ pub struct OpenRaft {
     /// Filled by the task that starts the library.
     started: Arc<OnceLock<Raft<Types, Machine>>>,
     server: Option<Server>,
+    /// What came before the library had started. Its sender would wait long for an answer to a request that is dropped.
+    early: Vec<(ReplicaId, Rpc)>,
     proposals: mpsc::UnboundedSender<Value>,
     leadership: Leadership,
     leads: bool,
@@ -127,6 +131,7 @@ impl Protocol for OpenRaft {
             shared,
             started,
             server: None,
+            early: Vec::new(),
             proposals,
             leadership: Leadership::UNKNOWN,
             leads: false,
@@ -143,11 +148,17 @@ impl Protocol for OpenRaft {
 
     fn receive(&mut self, from: ReplicaId, frame: Bytes) -> Result<(), Malformed> {
         let rpc = codec::decode(frame)?;
-        // Before the library has started, a lost message is what the peer gets.
-        if let Some(server) = &mut self.server {
-            server.take(from, rpc);
+        match &mut self.server {
+            Some(server) => server.take(from, rpc),
+            None if self.early.len() < EARLY_MAX => self.early.push((from, rpc)),
+            // The peer gives its stream up after a while.
+            None => {}
         }
         Ok(())
+    }
+
+    fn link_ready(&mut self, peer: ReplicaId) {
+        self.shared.break_streams(peer);
     }
 
     fn propose(&mut self, values: Vec<Value>) {
@@ -186,7 +197,11 @@ impl Protocol for OpenRaft {
         if self.server.is_none()
             && let Some(raft) = self.started.get()
         {
-            self.server = Some(Server::new(Arc::clone(&self.shared), raft.clone()));
+            let mut server = Server::new(Arc::clone(&self.shared), raft.clone());
+            for (from, rpc) in std::mem::take(&mut self.early) {
+                server.take(from, rpc);
+            }
+            self.server = Some(server);
         }
         self.look();
         self.deadline = now.plus(LOOK_IN_NS);

@@ -54,7 +54,7 @@ impl Server {
             }
             Rpc::AppendReply { id, reply } => {
                 let state = self.shared.lock();
-                if let Some(stream) = state.streams.get(&id) {
+                if let Some(stream) = state.streams.get(&(from, id)) {
                     // A stream that was given up needs no answers.
                     let _ = stream.send(reply);
                 }

@@ -56,7 +56,7 @@ pub struct State {
     synced: VecDeque<(Lsn, oneshot::Sender<()>)>,
     pub reading: VecDeque<oneshot::Sender<Vec<Value>>>,
     pub votes: HashMap<u64, oneshot::Sender<VoteResponse<Types>>>,
-    pub streams: HashMap<u64, mpsc::UnboundedSender<StreamAppendResult<Types>>>,
+    pub streams: HashMap<(ReplicaId, u64), mpsc::UnboundedSender<StreamAppendResult<Types>>>,
 }
 
 impl Shared {
@@ -116,6 +116,11 @@ impl Shared {
         self.lock().frames.push((to, lane, head, body));
         self.woken.notify_one();
         bytes
+    }
+
+    /// Fails the streams of requests to a peer, as a broken connection would. The library then opens new ones.
+    pub fn break_streams(&self, peer: ReplicaId) {
+        self.lock().streams.retain(|(to, _), _| *to != peer);
     }
 
     /// The entry of a slot.

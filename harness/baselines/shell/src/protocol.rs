@@ -50,6 +50,9 @@ pub trait Protocol: Sized {
     /// Takes what a peer's [`Output::send`] sent, without the length prefix.
     fn receive(&mut self, from: ReplicaId, frame: Bytes) -> Result<(), Malformed>;
 
+    /// The link to a peer takes frames again, and earlier ones may have been lost. This is what a library's own network would tell it.
+    fn link_ready(&mut self, _peer: ReplicaId) {}
+
     /// Whether more may be proposed now, as far as the shell's window has room.
     fn has_room(&self) -> bool {
         true

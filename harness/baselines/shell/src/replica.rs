@@ -121,7 +121,8 @@ impl<P: Protocol, M: StateMachine> Replica<P, M> {
                 }
             }
             // The other protocols have their own ways to notice that.
-            Arrival::PeerGone { .. } | Arrival::LinkReady { .. } => {}
+            Arrival::PeerGone { .. } => {}
+            Arrival::LinkReady { peer } => self.protocol.link_ready(peer),
             Arrival::ClientNamed { client, owner } => self.admission.name_client(client, owner),
             Arrival::Client { client, frame } => match ClientMessage::decode(frame) {
                 Ok(ClientMessage::Request(request)) => self.request(client, request),
