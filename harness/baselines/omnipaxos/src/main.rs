@@ -4,6 +4,7 @@ mod codec;
 mod gate;
 mod lag;
 mod omni;
+mod rejoin;
 mod store;
 
 use std::process::ExitCode;

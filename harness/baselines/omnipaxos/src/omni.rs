@@ -22,6 +22,7 @@ use synod_transport::Limits;
 use crate::codec::{self, Batch};
 use crate::gate::Gate;
 use crate::lag::Lag;
+use crate::rejoin::Rejoin;
 use crate::store::{CONFIGURATION, Store, to_synod};
 
 synod_engine::define_metrics! {
@@ -55,6 +56,8 @@ pub struct Omni {
     store: Store,
     gate: Gate,
     lag: Lag,
+    /// From a restart until a `Prepare` comes.
+    rejoin: Option<Rejoin>,
     cache_bytes_max: usize,
     durable: Lsn,
     /// Every slot up to here was handed out.
@@ -153,6 +156,24 @@ impl Omni {
         repeats
     }
 
+    /// Never after a `Prepare`, or in a round of its own: to ask then would cost a second copy of all that it lacks.
+    fn rejoin(&mut self, from: ReplicaId, message: &Message<Batch>) {
+        if let Message::SequencePaxos(PaxosMessage {
+            msg: PaxosMsg::Prepare(_) | PaxosMsg::Promise(_),
+            ..
+        }) = message
+        {
+            self.rejoin = None;
+        }
+        if self
+            .rejoin
+            .as_mut()
+            .is_some_and(|rejoin| rejoin.on_frame(from))
+        {
+            self.library.reconnected(u64::from(from.0));
+        }
+    }
+
     fn handle(&mut self, message: Message<Batch>) {
         self.library.handle_incoming(message);
         self.note_leadership();
@@ -228,6 +249,7 @@ impl Protocol for Omni {
             now,
         } = setting;
         let (durable, chosen) = (recovered.last, recovered.commit_index);
+        let rejoin = (recovered.promised != Ballot::ZERO).then(Rejoin::default);
         let store = Store::new(recovered);
         let id = u64::from(config.replica.0);
         let library = library_config(id, config.replicas, &config.timers, &flags)
@@ -241,6 +263,7 @@ impl Protocol for Omni {
             store,
             gate: Gate::default(),
             lag: Lag::default(),
+            rejoin,
             cache_bytes_max: config.limits.cache_bytes_max,
             durable,
             chosen,
@@ -262,6 +285,7 @@ impl Protocol for Omni {
         if message.get_sender() != sender || message.get_receiver() != self.id {
             return Err(Malformed);
         }
+        self.rejoin(from, &message);
         if let Message::SequencePaxos(PaxosMessage {
             msg: PaxosMsg::Accepted(accepted),
             ..
@@ -285,6 +309,12 @@ impl Protocol for Omni {
             Some(_) | None => self.handle(message),
         }
         Ok(())
+    }
+
+    fn link_ready(&mut self, peer: ReplicaId) {
+        if let Some(rejoin) = &mut self.rejoin {
+            rejoin.on_link_ready(peer);
+        }
     }
 
     fn has_room(&self) -> bool {
