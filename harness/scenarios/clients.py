@@ -130,6 +130,12 @@ def table(report, counts):
     return "\n".join(lines)
 
 
+def failures(report):
+    """A line for each problem of a run, whichever command has measured it."""
+    cells = [(system, clients, runs) for system, known in report["runs"].items() for clients, runs in known.items()]
+    return [f"FAILED: {system}, {clients} clients: {why}" for system, clients, runs in cells for run in runs for why in run.get("problems", [])]
+
+
 def chosen(text, known, what):
     unknown = [each for each in text if each not in known]
     if unknown:
@@ -176,7 +182,6 @@ def main():
     path = arguments.out / "clients.json"
     version = subprocess.check_output([arguments.synod, "--version"], text=True).strip()
     report = resumed(path, {"synod": version, "seconds": arguments.seconds, "programs": arguments.programs})
-    failed = False
     for nth in range(arguments.repeat):
         for clients in arguments.clients:
             for at in range(len(arguments.systems)):
@@ -188,16 +193,16 @@ def main():
                     continue
                 run = measure(system, clients, arguments)
                 report.update({key: run.pop(key) for key in ("commit", "machine") if key in run})
-                problems = run.pop("problems")
-                failed |= bool(problems)
-                print(f"{system}, {clients} clients: {run['throughput']:,.0f}/s", *problems, sep="; ", file=sys.stderr, flush=True)
-                if not problems:
-                    runs.append(run)
-                    path.write_text(json.dumps(report, indent=2) + "\n")
+                print(f"{system}, {clients} clients: {run['throughput']:,.0f}/s", *run["problems"], sep="; ", file=sys.stderr, flush=True)
+                # A run that failed is kept too: to repeat it until it passes would be choosing among results.
+                runs.append(run)
+                path.write_text(json.dumps(report, indent=2) + "\n")
     machine = report.get("machine", {})
     print(f"{machine.get('cores')} x {machine.get('cpu')}, kernel {machine.get('kernel')}, commit {report.get('commit')}; {path}\n")
     print(table(report, arguments.clients))
-    return int(failed)
+    failed = failures(report)
+    print("", *failed, sep="\n")
+    return int(bool(failed))
 
 
 if __name__ == "__main__":

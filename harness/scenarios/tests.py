@@ -207,6 +207,17 @@ class Faults(unittest.TestCase):
             with self.assertRaisesRegex(SystemExit, "--out"):
                 clients.resumed(path, {"seconds": 2})
 
+    def test_a_run_of_clients_that_failed_stays_failed(self):
+        figures = {"throughput": 1, "servers_us": 1, "clients_us": 1, "p99_us": 1}
+        runs = [{**figures, "problems": ["5 were lost"]}, {**figures, "problems": []}]
+        with tempfile.TemporaryDirectory() as out, mock.patch.multiple(clients, measure=lambda *_: runs.pop(0), clean_up_on_signals=lambda: None):
+            words = ["clients.py", "--synod", sys.executable, "--systems", "synod", "--clients", "1", "--repeat", "1", "--out", out]
+            for _ in range(2):
+                with mock.patch.object(sys, "argv", words), contextlib.redirect_stdout(io.StringIO()) as printed:
+                    with contextlib.redirect_stderr(io.StringIO()):
+                        self.assertEqual(clients.main(), 1)
+                self.assertIn("FAILED: synod, 1 clients: 5 were lost", printed.getvalue())
+
     def test_a_server_that_never_gets_ready_is_given_up(self):
         with tempfile.NamedTemporaryFile("w") as log, mock.patch.object(by_hand, "READY_S", 0):
             with self.assertRaisesRegex(SystemExit, "does not start"):
