@@ -6,11 +6,14 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, StreamAppendResult, VoteRequest,
+    VoteResponse,
+};
 use serde::{Deserialize, Serialize};
 use synod_baseline_shell::Malformed;
 
-use crate::types::{Batch, Types};
+use crate::types::{Batch, LogId, Types};
 
 const PREFIX_BYTES: usize = 4;
 
@@ -41,8 +44,37 @@ pub enum Rpc {
     /// In the order of the requests.
     AppendReply {
         id: u64,
-        reply: StreamAppendResult<Types>,
+        reply: Appended,
     },
+}
+
+/// An [`AppendResult`] in a form that can be encoded.
+#[derive(Serialize, Deserialize)]
+pub struct Appended {
+    result: StreamAppendResult<Types>,
+    /// With a conflict: places in the follower's log, which shorten the leader's search.
+    hint: Option<Vec<LogId>>,
+}
+
+impl From<AppendResult<Types>> for Appended {
+    fn from(mut result: AppendResult<Types>) -> Appended {
+        let hint = match &mut result {
+            Err(AppendError::Conflict { hint, .. }) => hint.take().map(|hint| hint.log_ids),
+            Ok(_) | Err(AppendError::HigherVote(_)) => None,
+        };
+        let result = result.map_err(Into::into);
+        Appended { result, hint }
+    }
+}
+
+impl From<Appended> for AppendResult<Types> {
+    fn from(appended: Appended) -> AppendResult<Types> {
+        let mut result: AppendResult<Types> = appended.result.map_err(Into::into);
+        if let Err(AppendError::Conflict { hint, .. }) = &mut result {
+            *hint = appended.hint.map(ConflictHint::new);
+        }
+        result
+    }
 }
 
 /// The head and the body of a frame.
@@ -147,5 +179,18 @@ mod tests {
             assert_eq!(found, values);
             assert!(decode(frame.slice(..frame.len() - 1)).is_err());
         }
+    }
+
+    #[test]
+    fn a_conflict_keeps_its_hint() {
+        let log_id = log_id_of(Slot(9), Ballot::ZERO);
+        let hint = Some(ConflictHint::new(vec![log_id_of(Slot(4), Ballot::ZERO)]));
+        let sent: AppendResult<Types> = Err(AppendError::Conflict { log_id, hint });
+        let reply = sent.clone().into();
+        let (head, _) = encode(Rpc::AppendReply { id: 7, reply });
+        let Ok(Rpc::AppendReply { reply, .. }) = decode(head.slice(PREFIX_BYTES..)) else {
+            panic!("it is another message");
+        };
+        assert_eq!(AppendResult::from(reply), sent);
     }
 }

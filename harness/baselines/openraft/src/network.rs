@@ -12,7 +12,7 @@ use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{Config, EmptyNode, OptionalSend, RaftNetworkFactory, alias};
@@ -56,13 +56,13 @@ struct Appending<S> {
     silence_max: Duration,
     id: u64,
     requests: Option<S>,
-    replies: mpsc::UnboundedReceiver<StreamAppendResult<Types>>,
+    replies: mpsc::UnboundedReceiver<AppendResult<Types>>,
     /// The length of each request without an answer, and their sum.
     in_flight: VecDeque<usize>,
     in_flight_bytes: usize,
 }
 
-type Answer = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type Answer = Result<AppendResult<Types>, RPCError<Types>>;
 
 impl RaftNetworkFactory<Types> for Factory {
     type Network = Peer;
@@ -185,7 +185,7 @@ impl NetStreamAppend<Types> for Peer {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Answer>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
@@ -197,7 +197,11 @@ impl NetStreamAppend<Types> for Peer {
             shared: Arc::clone(&self.shared),
             peer: self.peer,
             lane: self.lane,
-            silence_max: self.silence_max,
+            silence_max: match self.lane {
+                // The library sends no other heartbeat to this peer until this one has ended.
+                Lane::Control => option.hard_ttl(),
+                Lane::Data | Lane::Bulk => self.silence_max,
+            },
             id,
             requests: Some(input),
             replies,

@@ -93,7 +93,7 @@ impl OpenRaft {
 }
 
 impl Protocol for OpenRaft {
-    const LIBRARY: &'static str = "openraft 0.10.0-alpha.37";
+    const LIBRARY: &'static str = "openraft 0.10.2";
     const SETTINGS: &'static str = "pipelined stream_append (256 requests), one sync per batch, max_payload_entries 4096, no snapshots";
     type Flags = Flags;
 

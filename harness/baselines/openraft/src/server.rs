@@ -56,7 +56,7 @@ impl Server {
                 let state = self.shared.lock();
                 if let Some(stream) = state.streams.get(&(from, id)) {
                     // A stream that was given up needs no answers.
-                    let _ = stream.send(reply);
+                    let _ = stream.send(reply.into());
                 }
             }
         }
@@ -110,6 +110,7 @@ fn serve(
     tokio::spawn(async move {
         let mut replies = Box::pin(replies);
         while let Some(Ok(reply)) = replies.next().await {
+            let reply = reply.into();
             shared.send(to, Lane::Control, Rpc::AppendReply { id, reply });
         }
     });

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
-use openraft::raft::{StreamAppendResult, VoteResponse};
+use openraft::raft::{AppendResult, VoteResponse};
 use openraft::storage::IOFlushed;
 use synod_baseline_shell::{Log, Recovered};
 use synod_engine::ids::{Ballot, Lsn, ReplicaId, Slot};
@@ -56,7 +56,7 @@ pub struct State {
     synced: VecDeque<(Lsn, oneshot::Sender<()>)>,
     pub reading: VecDeque<oneshot::Sender<Vec<Value>>>,
     pub votes: HashMap<u64, oneshot::Sender<VoteResponse<Types>>>,
-    pub streams: HashMap<(ReplicaId, u64), mpsc::UnboundedSender<StreamAppendResult<Types>>>,
+    pub streams: HashMap<(ReplicaId, u64), mpsc::UnboundedSender<AppendResult<Types>>>,
 }
 
 impl Shared {
