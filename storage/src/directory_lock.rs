@@ -126,11 +126,12 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_is_not_taken_for_the_last_writer_and_is_worth_waiting_for() {
+    fn a_reader_is_not_taken_for_the_last_writer_and_both_are_worth_waiting_for() {
         let directory = tempfile::tempdir().unwrap();
         let refusal = || DirectoryLock::take(directory.path()).err().unwrap();
         let writer = DirectoryLock::take(directory.path()).unwrap();
-        assert!(!refusal().is_worth_repeating());
+        // It may be a former process of this replica that waits for its disk.
+        assert!(refusal().is_worth_repeating());
         drop(writer);
         let _reader = DirectoryLock::share(directory.path()).unwrap();
         let error = refusal();

@@ -48,7 +48,7 @@ pub enum OpenError {
         path.display()
     )]
     Remains { path: PathBuf, found: String },
-    #[error("{} is in use by {holder}; stop that process first, because a data directory serves one only", path.display())]
+    #[error("{} is in use by {holder}; only one process can use a data directory, so stop that one or wait until it has ended", path.display())]
     Locked { path: PathBuf, holder: String },
     #[error("{} is being read, as by `synod wal`; try again when that has ended", path.display())]
     BeingRead { path: PathBuf },
@@ -165,13 +165,14 @@ impl OpenError {
         }
     }
 
-    /// Whether the process or the machine lacks something for now, or a reader is in the way, so that another attempt may succeed.
+    /// Whether the process or the machine lacks something for now, or another process is in the way, so that another attempt may succeed.
     pub fn is_worth_repeating(&self) -> bool {
         match self {
             OpenError::Io { source, .. }
             | OpenError::Thread { source, .. }
             | OpenError::Uring(source) => is_shortage(source),
-            OpenError::BeingRead { .. } => true,
+            // A replica that was stopped keeps the lock for as long as its disk hangs.
+            OpenError::BeingRead { .. } | OpenError::Locked { .. } => true,
             _ => false,
         }
     }

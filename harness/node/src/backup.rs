@@ -136,6 +136,8 @@ pub fn restore(file: &Path, config: &Path) -> anyhow::Result<Label> {
         let remedy = match error {
             OpenError::AlreadyInitialised { .. } => "; name another directory as `data`",
             OpenError::Remains { .. } => "; remove the directory only if an interrupted restore has left it, and otherwise name another one as `data`",
+            // Unlike the start of a replica, nobody repeats this.
+            OpenError::Locked { .. } => return usage(error),
             _ => "",
         };
         unusable(&error, remedy)

@@ -164,8 +164,8 @@ pub fn unusable(error: &OpenError, remedy: &str) -> anyhow::Error {
 fn remedy(error: &OpenError, flag: &str) -> String {
     match error {
         OpenError::NotInitialised { .. } => {
-            "; start the replica with --init if it is new to the cluster, or with --readmit if it was a member and lost \
-             its disk: --init would make it forget what it promised. If a restore was interrupted, repeat that instead"
+            "; check that its disk is mounted, then start the replica with --init if it is new to the cluster, or with \
+             --readmit if it was a member and lost its disk: --init would make it forget what it promised. If a restore was interrupted, repeat that instead"
                 .to_owned()
         }
         OpenError::AlreadyInitialised { .. } => {
@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_is_only_worth_repeating_after_a_shortage() {
+    fn a_start_is_only_worth_repeating_after_what_passes() {
         for (errno, expected) in [
             (Errno::NOMEM, 1),
             (Errno::NFILE, 1),
@@ -230,5 +230,10 @@ mod tests {
             let error = OpenError::io("reading", "data".into())(errno.into());
             assert_eq!(exit_code(&unusable(&error, "")), expected, "{error}");
         }
+        let (path, holder) = ("data".into(), "process 7".to_owned());
+        assert_eq!(
+            exit_code(&unusable(&OpenError::Locked { path, holder }, "")),
+            1
+        );
     }
 }
