@@ -72,7 +72,7 @@ impl DataDirectory {
     pub fn open_snapshots(&self) -> Result<FileSnapshots, OpenError> {
         let syncs = self.config.durability == Durability::Sync;
         // Bypasses the page cache, which would otherwise write its contents in bursts that delay the WAL.
-        let direct = syncs && self.plain.try_direct().is_ok();
+        let direct = syncs && self.plain.takes_direct()?;
         let owner = Owner {
             cluster: self.identity.cluster,
             replica: self.identity.replica,

@@ -13,6 +13,7 @@ use rustix::io::Errno;
 
 use crate::buffer::{AlignedBuffer, PAGE_BYTES};
 use crate::directory_lock::DirectoryLock;
+use crate::error::OpenError;
 use crate::retries::{TRANSIENT_PAUSE, is_full, is_shortage};
 
 /// A file that is written beside the log is synced after so many bytes. A sync empties the whole cache of a disk, so the log's next
@@ -158,6 +159,17 @@ impl RealDisk {
             direct,
             syncs,
             ..self.clone()
+        }
+    }
+
+    /// Whether direct writes work here. A shortage leaves that open, and the answer would hold for the life of the process.
+    pub fn takes_direct(&self) -> Result<bool, OpenError> {
+        match self.try_direct() {
+            Err(error) if is_shortage(&error) => {
+                let path = self.path(crate::format::PROBE_TEMPORARY);
+                Err(OpenError::io("writing", path)(error))
+            }
+            tried => Ok(tried.is_ok()),
         }
     }
 

@@ -21,6 +21,7 @@ use crate::file_system::{FileSystem, copies_on_write};
 use crate::format::Identity;
 use crate::operator_log::OperatorLog;
 use crate::recovery::{Hole, Replayed};
+use crate::retries::is_out_of_handles;
 use crate::signal::Signal;
 use crate::wal::{OpenSummary, WalCore, group_bytes_max};
 
@@ -271,14 +272,17 @@ fn choose_backend(
             Err(error) if config.backend == BackendChoice::Uring => {
                 return Err(OpenError::Uring(error));
             }
+            // A lack of memory is another matter: a low `ulimit -l` causes it for good.
+            Err(error) if is_out_of_handles(&error) => {
+                return Err(OpenError::io("setting up io_uring for", directory.clone())(error));
+            }
             Err(error) => notes.push(format!(
                 "io_uring with direct writes cannot be used here ({error}); a blocking thread writes instead"
             )),
         }
     }
     // FUSE may write less than it was given, and the rest would not be aligned.
-    let direct =
-        syncs && FileSystem::of(directory) != FileSystem::Fuse && plain.try_direct().is_ok();
+    let direct = syncs && FileSystem::of(directory) != FileSystem::Fuse && plain.takes_direct()?;
     let disk = plain.like(direct, syncs);
     let group_bytes = group_bytes_max(identity.segment_bytes);
     let blocking = BlockingWriter::new(

@@ -181,6 +181,17 @@ fn a_start_that_gets_no_thread_or_no_ring_has_met_a_shortage() {
     assert!(error.is_worth_repeating(), "{error}");
 }
 
+#[test]
+fn a_lack_of_file_handles_is_not_taken_for_a_lack_of_io_uring() {
+    let directory = directory();
+    let mut config = config(directory.path(), BackendChoice::Auto);
+    config.durability = Durability::None;
+    init(&config).unwrap();
+    refuse(libc::SYS_io_uring_setup, vec![], libc::ENFILE);
+    let error = open(config, &mut |_| {}).err().expect("the start fails");
+    assert!(error.is_worth_repeating(), "{error}");
+}
+
 /// A replay reads a megabyte at a time, and groups lie across the ends of these reads.
 #[test]
 fn a_segment_of_many_reads_is_replayed_and_its_damage_is_found() {

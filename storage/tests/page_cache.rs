@@ -2,7 +2,7 @@
 
 use seccompiler::{SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompRule};
 use synod_engine::seams::Wal;
-use synod_storage::{BackendChoice, Config, FileWal, OpenReport, init};
+use synod_storage::{BackendChoice, Config, DataDirectory, FileWal, OpenReport, init};
 
 use crate::common::{History, accepted, read, settle};
 use crate::files::{config, directory, refuse, reopen};
@@ -33,11 +33,15 @@ fn with_a_hundred_slots(config: &Config) -> (FileWal, OpenReport) {
 
 /// Makes the kernel refuse direct access, as some file systems do.
 fn refuse_direct() {
+    fail_direct(libc::EINVAL);
+}
+
+fn fail_direct(errno: i32) {
     let direct = libc::O_DIRECT as u64;
     let has_flag = SeccompCmpOp::MaskedEq(direct);
     let condition = SeccompCondition::new(2, SeccompCmpArgLen::Dword, has_flag, direct).unwrap();
     let rule = SeccompRule::new(vec![condition]).unwrap();
-    refuse(libc::SYS_openat, vec![rule], libc::EINVAL);
+    refuse(libc::SYS_openat, vec![rule], errno);
 }
 
 /// The reader has a thread of its own, so this is the account of the process. Other tests can only add to it.
@@ -82,6 +86,18 @@ fn the_log_uses_the_page_cache_where_direct_writes_are_refused() {
     assert_eq!(read(&mut wal, 1, 100, 1 << 20).values.len(), 100);
     drop(wal);
     assert_eq!(reopen(&config).2.len(), 100);
+}
+
+/// The snapshots would go through the page cache for as long as the process lives, and nothing would tell.
+#[test]
+fn a_shortage_is_not_taken_for_a_lack_of_direct_writes() {
+    let directory = directory();
+    let config = config(directory.path(), BackendChoice::Auto);
+    init(&config).unwrap();
+    let data = DataDirectory::open(config).unwrap();
+    fail_direct(libc::ENFILE);
+    let error = data.open_snapshots().err().expect("the start fails");
+    assert!(error.is_worth_repeating(), "{error}");
 }
 
 /// After a failed sync, the cache has pages that the disk has not. Through it, the second replay would read nothing from the device.
