@@ -100,8 +100,9 @@ impl Sockets {
 
     /// What these sockets reach, together with one that can be added for a member of the other family.
     pub fn family(&self) -> Family {
-        let has =
-            |socket: Option<usize>, v4| socket.is_some() || UdpSocket::bind(any_port(v4)).is_ok();
+        // The answer is kept, so a shortage must not count: `add_family` tries again with each call.
+        let may_bind = |v4| UdpSocket::bind(any_port(v4)).err().is_none_or(is_shortage);
+        let has = |socket: Option<usize>, v4| socket.is_some() || may_bind(v4);
         match (has(self.v4, true), has(self.v6, false)) {
             (true, true) => Family::Both,
             (true, false) => Family::V4,
@@ -285,6 +286,15 @@ impl Sockets {
     }
 }
 
+/// Whether handles, memory or ports are lacking for now.
+fn is_shortage(error: io::Error) -> bool {
+    use libc::{EADDRINUSE, EMFILE, ENFILE, ENOBUFS, ENOMEM};
+    matches!(
+        error.raw_os_error(),
+        Some(EMFILE | ENFILE | ENOMEM | ENOBUFS | EADDRINUSE)
+    )
+}
+
 fn any_port(v4: bool) -> SocketAddr {
     match v4 {
         true => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
@@ -399,5 +409,19 @@ mod tests {
         sockets.post(0, transmit, vec![0; 1_000]);
         sockets.flush();
         assert_eq!(get_trains(&sockets), [false, true]);
+    }
+
+    #[tokio::test]
+    async fn a_lack_of_file_handles_is_not_taken_for_a_lack_of_an_address_family() {
+        let orders = Arc::default();
+        let sockets = Sockets::new(bind(true, &orders).ok(), None, &orders);
+        // The latest filter has the last word.
+        for (error, family) in [
+            (libc::EMFILE, Family::Both),
+            (libc::EAFNOSUPPORT, Family::V4),
+        ] {
+            fail_calls(&[libc::SYS_socket], error);
+            assert_eq!(sockets.family(), family);
+        }
     }
 }
