@@ -177,7 +177,11 @@ async fn connect(gateway: &Gateway) -> anyhow::Result<()> {
                      `state_machine` other than \"kv\", or with an older release",
                 ));
             }
-            Err(error @ (ClientError::Connect { .. } | ClientError::Unanswered { .. })) => {
+            Err(
+                error @ (ClientError::Connect { .. }
+                | ClientError::Unanswered { .. }
+                | ClientError::Refused { by_all: false, .. }),
+            ) => {
                 tracing::warn!(%error, "waiting for the cluster");
                 tokio::time::sleep(CONNECT_PAUSE).await;
             }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Signal, kill_process};
 
 use super::{Gateway, start_all};
-use crate::common::{Files, directory, free_port, synod, wait_until};
+use crate::common::{Files, SMALL_SEGMENTS, directory, free_port, synod, wait_for, wait_until};
 
 /// Starts a gateway that won't be ready for now.
 fn start_waiting(files: &Files, address: &str, log: &Path) -> Gateway {
@@ -117,4 +117,37 @@ fn a_write_that_finds_its_session_full_of_unanswered_ones_is_not_called_uncertai
     let last = codes();
     kill_process(replicas[&1].id(), Signal::CONT).expect("our child");
     assert_eq!(last, ["CLUSTERDOWN"; 64]);
+}
+
+/// After a power cut, the first process to answer may be a stranger at the old address of a replica.
+#[test]
+fn a_gateway_gives_up_only_if_every_replica_refuses_it() {
+    let [directory, elsewhere] = [directory(), directory()];
+    let files = Files::make(directory.path(), 3);
+    let toml = files.client_toml().replace("= 20000", "= 300");
+    std::fs::write(files.client_config(), toml).expect("written");
+    let mut strangers = Files::make(elsewhere.path(), 1);
+    strangers.ports[0] = files.ports[0];
+    strangers.configure(SMALL_SEGMENTS);
+    let _stranger = strangers.start(1, true);
+
+    let (log, port) = (directory.path().join("gateway.log"), free_port());
+    let address = format!("127.0.0.1:{port}");
+    let mut gateway = start_waiting(&files, &address, &log);
+    wait_until("it is not refused", || {
+        let said = std::fs::read_to_string(&log).expect("its log");
+        said.contains("refuses this client")
+    });
+    let _majority = [2, 3].map(|id| files.start(id, true));
+    wait_until("it does not listen", || {
+        assert_eq!(gateway.child.try_wait().expect("a status"), None);
+        TcpStream::connect(&address).is_ok()
+    });
+
+    let alone = files.client_toml();
+    let is_other = |line: &&str| line.starts_with("2 = ") || line.starts_with("3 = ");
+    let alone: Vec<&str> = alone.lines().filter(|line| !is_other(line)).collect();
+    std::fs::write(files.client_config(), alone.join("\n")).expect("written");
+    let mut refused = start_waiting(&files, "127.0.0.1:0", &log);
+    assert_eq!(wait_for(&mut refused.child, "the gateway"), Some(2));
 }

@@ -26,11 +26,13 @@ pub enum ClientError {
         /// The result of the last attempt.
         detail: String,
     },
-    /// A replica refuses this client for a lasting reason, and no other could be reached. If others were only down, a later attempt may succeed.
+    /// A replica refuses this client for a lasting reason, and no other could be reached.
     #[error("the cluster refuses this client: {detail}")]
     Refused {
         /// The reason given by the replica.
         detail: String,
+        /// Whether all replicas of the configuration refuse it. If others were only down, a later attempt may succeed.
+        by_all: bool,
     },
     /// The commands may or may not be executed. The session continues, and later commands are executed after these.
     #[error(

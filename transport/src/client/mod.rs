@@ -385,8 +385,10 @@ impl Client {
     /// Why no session could be opened.
     fn turned_away(&self) -> ClientError {
         let detail = self.describe_failures();
-        match self.shared().lock().is_refused_for_good() {
-            true => ClientError::Refused { detail },
+        let core = self.shared().lock();
+        let by_all = core.is_refused_by_all();
+        match core.is_refused_for_good() {
+            true => ClientError::Refused { detail, by_all },
             false => ClientError::Connect { detail },
         }
     }

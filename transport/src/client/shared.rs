@@ -466,4 +466,10 @@ impl Core {
             && self.replicas.iter().any(ReplicaState::refuses_for_good)
             && self.search.sought().iter().all(has_failed)
     }
+
+    /// Whether every replica of the configuration has a lasting reason.
+    pub fn is_refused_by_all(&self) -> bool {
+        let mut configured = self.replicas.iter().filter(|state| state.configured);
+        configured.all(ReplicaState::refuses_for_good)
+    }
 }
