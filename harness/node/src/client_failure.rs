@@ -2,13 +2,17 @@
 
 use synod_process::failure::{Unanswered, usage, usage_unless_passing};
 use synod_transport::client::SessionError;
-use synod_transport::{ClientError, TransportError};
+use synod_transport::{ClientError, IdentityError, TransportError};
 
 /// `error`, told in `words`, as the caller of `synod client` has to hear it.
 pub fn explained(error: ClientError, words: &str) -> anyhow::Error {
     match error {
         ClientError::Transport(TransportError::Bind { source, .. }) => {
             usage_unless_passing(&source, words)
+        }
+        // A clock that is behind after a boot is usually set a little later.
+        ClientError::Transport(TransportError::Identity(IdentityError::NotYet { .. })) => {
+            anyhow::anyhow!("{words}")
         }
         ClientError::Transport(_)
         | ClientError::NoReplicas
@@ -33,4 +37,20 @@ pub fn explained(error: ClientError, words: &str) -> anyhow::Error {
 pub fn failed(error: ClientError) -> anyhow::Error {
     let words = error.to_string();
     explained(error, &words)
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_process::failure::exit_code;
+
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_behind_does_not_keep_a_client_from_being_restarted() {
+        let early = IdentityError::NotYet {
+            certificate: "client.pem".into(),
+            in_s: 60,
+        };
+        assert_eq!(exit_code(&failed(ClientError::Transport(early.into()))), 1);
+    }
 }

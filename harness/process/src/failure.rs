@@ -62,13 +62,18 @@ pub fn usage(message: impl fmt::Display) -> anyhow::Error {
 
 /// The same, unless `cause` is that the machine lacks something for now. A service manager then has to try again.
 pub fn usage_unless_passing(cause: &io::Error, message: impl fmt::Display) -> anyhow::Error {
-    match Errno::from_io_error(cause) {
-        // An address may come late after a boot.
-        Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS | Errno::ADDRNOTAVAIL) => {
-            anyhow::anyhow!("{message}")
-        }
-        _ => usage(message),
+    match is_passing(cause) {
+        true => anyhow::anyhow!("{message}"),
+        false => usage(message),
     }
+}
+
+/// Whether the machine lacks something for now. An address may come late after a boot.
+pub(crate) fn is_passing(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS | Errno::ADDRNOTAVAIL)
+    )
 }
 
 /// The error for a file that the caller has named.

@@ -3,7 +3,7 @@
 use std::fs::{File, TryLockError};
 use std::path::Path;
 
-use crate::failure::usage;
+use crate::failure::{is_passing, unread, usage};
 
 /// Held until it is dropped or the process ends, however it does.
 pub struct FolderLock(Option<File>);
@@ -11,7 +11,10 @@ pub struct FolderLock(Option<File>);
 impl FolderLock {
     /// Fails if another `command` has the folder, or a file that stands for it. Where folders can't be locked, as on NFS, nobody is kept out.
     pub fn take(folder: &Path, command: &str) -> anyhow::Result<FolderLock> {
-        let opened = File::open(folder).ok();
+        let opened = match File::open(folder) {
+            Err(error) if is_passing(&error) => return Err(unread(folder, &error)),
+            opened => opened.ok(),
+        };
         match opened.as_ref().map(File::try_lock) {
             Some(Err(TryLockError::WouldBlock)) => Err(usage(format!(
                 "{}: another {command} is at work with it; wait for it, or stop it",
