@@ -15,6 +15,7 @@ use synod_statistics::{Difference, Family, Spread};
 use crate::cell::LoadedCell;
 use crate::equality::equality;
 use crate::figure::Figure;
+use crate::mishap::Mishap;
 use crate::steadiness;
 
 /// An interval of the throughput beyond this share of its median to either side decides little.
@@ -203,6 +204,9 @@ fn flags(runs: &[RunFolder], summary: &Summary) -> Vec<String> {
             .iter()
             .any(|fault| fault.took_effect == Some(false))
     });
+    for mishap in Mishap::ALL {
+        flag(mishap.flag(), &|run| mishap.is_in(&run.result));
+    }
     flag("not steady", &|run| !steadiness::is_steady(run));
     flag("emulator fell short", &|run| {
         let report = run.result.link_report.as_ref();

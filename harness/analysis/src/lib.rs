@@ -16,6 +16,7 @@ pub mod diff;
 pub mod equality;
 pub mod figure;
 pub mod grouping;
+mod mishap;
 pub mod outlook;
 pub mod report;
 pub mod steadiness;

@@ -53,6 +53,7 @@ mod schema;
 pub mod summary_row;
 pub mod surge;
 pub mod system;
+pub mod tcp_metrics;
 pub mod timeline;
 pub mod trend;
 pub mod verdict;

@@ -15,22 +15,14 @@ use synod_engine::wire::{Frame, Lane};
 use synod_load::security::Security;
 use synod_load::stream::{self, Frames, Stream};
 use synod_load::stream_client::{HELLO_BYTES, hello};
+use synod_records::tcp_metrics::{
+    TCP_CONNECTS, TCP_DROPPED_FRAMES, TCP_SENT_BYTES, TCP_SENT_FRAMES,
+};
 use synod_transport::{InboxShared, Limits};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::gateway::TcpGateway;
-
-synod_engine::define_metrics! {
-    /// Frames sent to peers over TCP.
-    TCP_SENT_FRAMES: Counter, Frames;
-    /// What was sent to peers over TCP.
-    TCP_SENT_BYTES: Counter, Bytes;
-    /// Frames to peers that were dropped because they were not connected or too far behind.
-    TCP_DROPPED_FRAMES: Counter, Frames;
-    /// Connections to peers that were established.
-    TCP_CONNECTS: Counter, Times;
-}
 
 const REDIAL: Duration = Duration::from_millis(20);
 /// A connection that takes longer to be made is given up.
