@@ -2,7 +2,7 @@
 //! `model/mod.rs`. Each search prints how much it explored.
 //!
 //! A larger scope, some minutes and some gigabytes:
-//! `cargo test --release -p synod-engine --test model_check -- --ignored --nocapture`
+//! `cargo test --release -p synod-engine --test model_check larger_scope -- --ignored --nocapture`
 
 mod model;
 
@@ -64,6 +64,7 @@ fn explore(scope: &Scope, states_min: usize) -> Explored {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn a_new_leader_crashes_while_it_takes_over() {
     let scope = Scope {
         name: "handover, the new leader crashes",
@@ -79,6 +80,7 @@ fn the_old_leader_crashes_while_a_new_one_takes_over() {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn an_acceptor_crashes_while_the_leader_changes() {
     explore(&ACCEPTOR_CRASHES, 1_700_000);
 }
@@ -95,6 +97,7 @@ fn followers_fetch_what_they_miss_from_the_wal() {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn values_are_recovered_by_reference() {
     let scope = Scope {
         name: "handover, references",
@@ -111,6 +114,7 @@ const RELAYS: Scope = Scope {
 };
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn followers_relay_while_the_leader_changes() {
     explore(&RELAYS, 1_200_000);
 }
@@ -203,6 +207,7 @@ fn each_bug_breaks_a_property() {
 /// The stricter properties above are not all: with nothing but agreement to go by, these still end in two values
 /// chosen for one slot.
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn bugs_end_in_disagreement() {
     let bugs = [
         (Bug::DiskLosesDurable, &ACCEPTOR_CRASHES),
@@ -218,6 +223,7 @@ fn bugs_end_in_disagreement() {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn the_value_of_a_lower_ballot_ends_in_disagreement() {
     ends_in_disagreement(Bug::LowestBallotWins, &TWO_RETURNS);
 }

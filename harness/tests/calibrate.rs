@@ -24,6 +24,7 @@ fn errors(found: &Value) -> Vec<f64> {
 
 /// A busy machine adds to every time, and takes from none.
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn a_server_that_is_three_percent_slower_is_found() {
     let out = directory();
     let finished = calibrate(out.path(), &["--only", "answers", "--plant", "slowdown"]);

@@ -51,6 +51,7 @@ fn linked_after_s(log: &Path, peers: usize) -> f64 {
 
 /// The flood goes on for eight seconds after the restart; with a door that it shuts, so long would the links be away.
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn strangers_at_every_door_do_not_keep_a_restarted_replica_out() {
     let _turn = one_at_a_time();
     let out = directory();

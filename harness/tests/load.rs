@@ -67,6 +67,7 @@ fn a_second_in_which_the_server_stands_still_is_in_the_percentiles() {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn the_peak_of_a_server_with_a_known_one_is_found() {
     let _turn = one_at_a_time();
     let capacity = 1_000.0;

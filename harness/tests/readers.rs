@@ -87,6 +87,7 @@ fn a_replica_serves_whatever_becomes_of_the_reader_of_its_log() {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn a_replica_whose_collector_stands_still_for_long_counts_what_it_lost_and_tells_it_later() {
     let directory = directory();
     let files = Files::make(directory.path(), 3);
@@ -133,6 +134,7 @@ fn a_run_measures_whatever_becomes_of_the_reader_of_its_progress() {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn a_simulation_goes_on_without_a_reader_of_its_progress_and_ends_quietly_without_one_of_its_answer()
  {
     for reader in BAD_READERS {

@@ -133,6 +133,7 @@ fn ten_thousand_seeds_hold_and_meet_every_edge() {
 }
 
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn every_size_that_may_be_asked_for_holds() {
     for size in 1..=15 {
         for seed in 1..=2 {
@@ -143,6 +144,7 @@ fn every_size_that_may_be_asked_for_holds() {
 
 /// Each fault alone, where it can strike alone.
 #[test]
+#[ignore = "slow; .ci/slow runs it"]
 fn every_fault_strikes() {
     for fault in Fault::ALL {
         let mut faults = FaultSet::NONE;

@@ -48,6 +48,7 @@ pub fn files() -> &'static [File] {
         collect("", &mut files);
         for page in [
             ".ci/run",
+            ".ci/slow",
             "results/README.md",
             "results/published/README.md",
         ] {
