@@ -179,3 +179,33 @@ fn replicas_that_have_ended_are_the_reason_why_none_leads() {
         "{why}"
     );
 }
+
+/// The kernel counts a write only if its page was clean, so this shows that the zeros of the prepared files had reached the disk.
+#[test]
+#[ignore = "slow; .ci/slow runs it"]
+fn a_load_without_syncs_begins_with_nothing_left_to_write() {
+    let (_turn, directory) = (one_at_a_time(), directory());
+    let out = directory.path();
+    let written = || {
+        let account = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+        let line = account.lines().find(|line| line.starts_with("write_bytes"));
+        line.map(str::to_owned)
+    };
+    let before = written();
+    make_data(out);
+    let inventory = inventory(out);
+    let is_counted = written() != before;
+    // The warm-up fills the first file, which is always synced.
+    let load = "run --json --durability none --replicas 1 --rate 600 --payload 65536 --seconds 1 --warmup 2 --out";
+    let mut here: Vec<&str> = load.split(' ').collect();
+    here.push(out.to_str().expect("utf-8"));
+    let on_hosts = [&here[..], &["--inventory", &inventory]].concat();
+    for arguments in [here, on_hosts] {
+        let result = run(&arguments).json();
+        let bytes = result["disk_bytes_per_command"].as_f64();
+        assert!(
+            bytes > Some(32_768.0) || !is_counted,
+            "{arguments:?}: {bytes:?}"
+        );
+    }
+}

@@ -1,10 +1,12 @@
 //! Where a member of a cluster runs: here, or on a host at the other end of an ssh connection. Each verb is written once for
 //! either.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use anyhow::Context;
+use rustix::fs::syncfs;
 use rustix::process::{Pid, Signal, kill_process};
 use synod_cluster::agent::protocol::Stopped;
 use synod_cluster::collect::unpack;
@@ -87,6 +89,21 @@ impl Place {
         };
         let words = [placed.folder.path(), &placed.name()].map(str::to_owned);
         unpack(&placed.folder, SCRIPT, &[&words[0], &words[1]], &data).await
+    }
+
+    /// Writes back what the file system of the member has in the page cache. Its data are at `here` if they are on this machine.
+    pub async fn write_back(&self, here: PathBuf) -> anyhow::Result<()> {
+        match self {
+            Place::Here => {
+                let unsynced = format!("{} cannot be synced", here.display());
+                let sync = move || Ok::<_, std::io::Error>(syncfs(File::open(here)?)?);
+                tokio::task::spawn_blocking(sync).await?.context(unsynced)
+            }
+            Place::Host(OnHost { placed, .. }) => {
+                let words = ["sync", "-f", placed.folder.path()];
+                placed.host().run(&words).await.map(drop)
+            }
+        }
     }
 
     /// Its data as a person finds them, which are at `here` if they are on this machine.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use synod_engine::ids::{ReplicaId, Slot};
+use synod_node::choices::Acknowledgement;
 use synod_node::metrics;
 use synod_process::failure::DiskFailed;
 use synod_process::progress::Progress;
@@ -125,6 +126,7 @@ impl Cluster<'_> {
                 ready.is_some_and(|ready| ready + 1 < wanted as u64) && refused == Some(0)
             };
             if !statuses.values().any(is_behind) {
+                self.write_back(progress).await;
                 if self.plan.warmup_s == 0 {
                     tokio::time::sleep(DISK_REST).await;
                 }
@@ -143,6 +145,21 @@ impl Cluster<'_> {
                 told = true;
             }
             tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Without syncs, the zeros of the new files stay in the page cache. The kernel would write gigabytes of them beside some loads, and
+    /// not beside others.
+    async fn write_back(&self, progress: &Progress) {
+        if self.plan.durability != Acknowledgement::None || self.plan.subject.system.is_external() {
+            return;
+        }
+        progress.step("waiting for the files of the logs to reach the disk");
+        for (id, member) in &self.members {
+            let data = self.layout.replica_data(*id);
+            if let Err(error) = member.place.write_back(data).await {
+                progress.step(&format!("warning: the kernel may write the files of replica {} beside the load: {error:#}", id.0));
+            }
         }
     }
 
