@@ -1,5 +1,6 @@
 //! Flags of `synod run` that are right by themselves: together they work, or are refused with the reason.
 
+use crate::common::baselines::programs;
 use crate::common::{directory, one_at_a_time, run};
 
 fn words(line: &str) -> Vec<&str> {
@@ -57,4 +58,18 @@ fn more_than_the_adapter_takes_is_refused_before_servers_start() {
         "8,192 with etcd",
     );
     expect_refused(&words("--system redis --clients 128"), "64 with redis");
+}
+
+/// Nothing else delays a load without a warm-up, whose files are small.
+#[test]
+#[ignore = "needs the baseline of OmniPaxos; see CONTRIBUTING.md"]
+fn omnipaxos_has_deposed_its_first_leader_before_the_load_begins() {
+    let (_turn, out) = (one_at_a_time(), directory());
+    let programs = programs();
+    let [out, programs] = [out.path(), &programs].map(|path| path.to_str().expect("utf-8"));
+    let load = "run --json --system omnipaxos --rate 1000 --seconds 1 --warmup 0 --segment-mib 8";
+    for _ in 0..10 {
+        let finished = run(&[words(load), vec!["--out", out, "--programs", programs]].concat());
+        assert_eq!(finished.json()["elections"], 0, "{}", finished.stderr);
+    }
 }

@@ -2,11 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-/// The folder of the adapter `external`: a test does not build it, which takes minutes.
-pub fn adapter() -> PathBuf {
+/// Their folder. A test does not build them, which takes minutes.
+pub fn programs() -> PathBuf {
     let given = std::env::var_os("SYNOD_BASELINES").map(PathBuf::from);
     let sources = given.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("baselines"));
-    let folder = sources.join("target/release");
+    sources.join("target/release")
+}
+
+/// The same folder, if it has the adapter `external` and etcd is installed.
+pub fn adapter() -> PathBuf {
+    let folder = programs();
     let installed = std::env::var_os("PATH")
         .is_some_and(|path| std::env::split_paths(&path).any(|at| at.join("etcd").is_file()));
     assert!(

@@ -20,35 +20,42 @@ const ASK_EVERY: Duration = Duration::from_millis(10);
 const PLANNED_LEADER_MAX: Duration = Duration::from_secs(30);
 
 impl Cluster<'_> {
-    /// Waits until the replica of `--leader` leads, or any without that flag.
+    /// Waits until the replica of `--leader` leads, or any without that flag, and is likely to stay.
     pub async fn wait_for_planned_leader(
         &mut self,
         progress: &Progress,
     ) -> anyhow::Result<ReplicaId> {
-        let Some(wanted) = self.plan.leader.map(ReplicaId) else {
-            return self.wait_for_leader().await;
-        };
-        progress.step(&format!("waiting until replica {} leads", wanted.0));
+        let wanted = self.plan.leader.map(ReplicaId);
+        if let Some(wanted) = wanted {
+            progress.step(&format!("waiting until replica {} leads", wanted.0));
+        }
         let settled_after = self.plan.leader_settled_after();
         let limit = PLANNED_LEADER_MAX + 3 * settled_after;
-        let (began, mut leads_since, mut reason) = (Instant::now(), None, String::new());
+        let (began, mut reason) = (Instant::now(), String::new());
+        let (mut former, mut since) = (None, began);
         while began.elapsed() < limit {
             let leader = self.wait_for_leader().await?;
-            leads_since = (leader == wanted).then(|| leads_since.unwrap_or_else(Instant::now));
-            match leads_since {
-                Some(since) if since.elapsed() >= settled_after => return Ok(leader),
-                None if self.plan.transfers_to_leader() => {
-                    if let Err(error) = self.transfer(leader, Some(wanted)).await {
-                        reason = format!(" ({error:#})");
-                    }
-                }
-                Some(_) | None => {}
+            if former.replace(leader) != Some(leader) {
+                since = Instant::now();
+            }
+            let is_wanted = wanted.is_none_or(|wanted| wanted == leader);
+            if is_wanted && since.elapsed() >= settled_after {
+                return Ok(leader);
+            }
+            if !is_wanted
+                && self.plan.transfers_to_leader()
+                && let Err(error) = self.transfer(leader, wanted).await
+            {
+                reason = format!(" ({error:#})");
             }
             sleep(ASK_EVERY).await;
         }
+        let what = match wanted {
+            Some(wanted) => format!("replica {} did not become the leader", wanted.0),
+            None => "no replica became a lasting leader".to_owned(),
+        };
         anyhow::bail!(
-            "replica {} did not become the leader within {} s{reason}: the logs of the replicas are in {}",
-            wanted.0,
+            "{what} within {} s{reason}: the logs of the replicas are in {}",
             limit.as_secs(),
             self.layout.results.display()
         )
