@@ -99,6 +99,31 @@ fn what_an_interrupted_checkout_has_left_is_not_built_into_the_next_commit() {
     assert!(!printed.contains("+50.0 %"), "{printed}");
 }
 
+/// Cargo would compile nothing, and the program of one commit would be kept under the name of the next.
+#[test]
+fn nothing_is_built_beside_files_from_the_future() {
+    let folder = directory();
+    let repository = folder.path();
+    let mut trend = two_commits(repository);
+    assert!(trend.output().expect("it starts").status.success());
+    let mut ahead = Command::new("find");
+    ahead.args("work/target -exec touch -d tomorrow {} +".split(' '));
+    assert!(
+        ahead
+            .current_dir(repository)
+            .status()
+            .expect("find")
+            .success()
+    );
+    commit(repository, "third", "engine/src/main.rs", &program(3_000));
+    let ended = trend.output().expect("it starts");
+    assert_eq!(ended.status.code(), Some(2), "{ended:?}");
+    assert!(
+        String::from_utf8_lossy(&ended.stderr).contains("clock"),
+        "{ended:?}"
+    );
+}
+
 /// A repository of two commits to compare, and the command that does so.
 fn two_commits(repository: &Path) -> Command {
     make_repository(repository);

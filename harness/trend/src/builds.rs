@@ -145,6 +145,7 @@ impl Builds {
         there(&["checkout", "--force", "--detach", commit])?;
         there(&["clean", "--force", "-dx"])?;
         let target = self.folder.join("target");
+        refuse_future(&target, &checkout.join(".git").join(MARK))?;
         // Within the clone, cargo would give today's flags to every commit.
         let mut cargo = command_in(Path::new(top).parent().unwrap_or(&checkout), "cargo");
         cargo.args([
@@ -171,6 +172,22 @@ impl Builds {
             .and_then(|_| std::fs::rename(&partial, program))
             .with_context(|| format!("{}: cannot be written", program.display()))?;
         Ok(true)
+    }
+}
+
+/// Cargo compiles only what is newer than its output, so after a step back of the clock it would take the last commit for this one.
+/// `stamp` is written to read the clock of the file system, which may be that of a server.
+fn refuse_future(target: &Path, stamp: &Path) -> anyhow::Result<()> {
+    let now = std::fs::write(stamp, "\n").and_then(|()| stamp.metadata()?.modified());
+    let now = now.with_context(|| format!("{}: cannot be written", stamp.display()))?;
+    let built = target.join("release/deps").read_dir().into_iter().flatten();
+    let mut times = built.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok());
+    match times.any(|time| time > now) {
+        true => Err(usage(format!(
+            "--builds: {} has files from the future, so cargo can't tell what has changed: set the clock, or remove that folder",
+            target.display()
+        ))),
+        false => Ok(()),
     }
 }
 
