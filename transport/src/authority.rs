@@ -114,6 +114,12 @@ impl Authority {
                 path: ca.to_owned(),
             });
         }
+        if now < read.not_before {
+            return Err(IdentityError::AuthorityNotYet {
+                path: ca.to_owned(),
+                in_s: read.not_before - now,
+            });
+        }
         let named = cluster_of(&read.subject);
         let cluster = match (named, cluster) {
             (Some(named), Some(given)) if named != given => {

@@ -255,3 +255,22 @@ fn temporary(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!(".{name}.new"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A machine that has booted in 1970 would renew all certificates until 1971.
+    #[test]
+    fn nothing_is_signed_while_the_clock_is_behind_the_ca() {
+        const MADE: u64 = 1_800_000_000;
+        let directory = tempfile::tempdir().unwrap();
+        CertificateSet::make(directory.path(), ClusterId(1), AuthorityKey::Kept, MADE).unwrap();
+        let open = |now| CertificateSet::open(directory.path(), None, now).err();
+        assert!(matches!(
+            open(0),
+            Some(IdentityError::AuthorityNotYet { .. })
+        ));
+        assert!(open(MADE - 60).is_none());
+    }
+}

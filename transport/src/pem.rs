@@ -87,6 +87,8 @@ pub enum IdentityError {
     NoAuthorityKey { path: PathBuf },
     #[error("the CA in {path} has expired: replace it (`synod certs --help` says how)")]
     AuthorityExpired { path: PathBuf },
+    #[error("the CA in {path} only becomes valid in {}: set the clock of this machine", span(*in_s))]
+    AuthorityNotYet { path: PathBuf, in_s: u64 },
     #[error(
         "the CA in {path} belongs to cluster {named}: leave out --cluster, or choose another directory"
     )]
