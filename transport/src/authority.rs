@@ -16,8 +16,6 @@ use crate::pem::{IdentityError, pem_error, read_certificates, read_key};
 /// The lifetime of a CA. Replacing one involves every machine, so it lives longer than anything it signs.
 const AUTHORITY_DAYS: u32 = 3_650;
 const DAY_S: u64 = 86_400;
-/// New certificates are also accepted by machines whose clocks are slow by less than this.
-const SKEW_S: u64 = 3_600;
 const NAME: &str = "Synod CA of cluster ";
 
 /// The validity period of a certificate.
@@ -34,6 +32,9 @@ impl Life {
     /// Renewal takes one command and no restart.
     pub const DAYS_DEFAULT: u32 = 365;
 
+    /// New certificates are also accepted by machines whose clocks are slow by less than so many seconds.
+    pub const SKEW_S: u64 = 3_600;
+
     /// A period of `days` that starts at `now`, in seconds since 1970.
     pub fn days(now: u64, days: u32) -> Life {
         Life {
@@ -44,7 +45,7 @@ impl Life {
 
     fn apply(self, params: &mut CertificateParams, latest: u64) {
         let end = self.now.saturating_add(self.seconds).min(latest);
-        params.not_before = moment(self.now.saturating_sub(SKEW_S));
+        params.not_before = moment(self.now.saturating_sub(Life::SKEW_S));
         params.not_after = moment(end);
     }
 }

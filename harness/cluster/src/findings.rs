@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use synod_node::certificates::{Listed, left};
+use synod_transport::Life;
 
 use crate::inventory::{HostEntry, Role};
 use synod_records::host::ClockOffset;
@@ -240,7 +241,13 @@ impl<'a> Findings<'a> {
 
     pub fn clock(&mut self, clock: &ClockOffset) {
         let surely = clock.offset_ms.abs() - clock.uncertainty_ms;
-        if surely > CLOCK_OFFSET_MS_WARN {
+        if clock.offset_ms < 0.0 && surely > 1e3 * Life::SKEW_S as f64 {
+            let what = format!(
+                "its clock is {:.0} minutes behind that of this machine",
+                surely / 60e3
+            );
+            self.unfit(what, "correct whichever clock is wrong; until then, certificates that are made here are not valid there");
+        } else if surely > CLOCK_OFFSET_MS_WARN {
             let what = format!(
                 "its clock differs from that of this machine by {:.0} ms",
                 clock.offset_ms
@@ -376,5 +383,20 @@ mod tests {
                 ),
             ]
         );
+    }
+
+    #[test]
+    fn a_host_is_unfit_if_its_clock_is_behind_new_certificates() {
+        let host = host("0");
+        let is_unfit = |offset_ms| {
+            let mut findings = Findings::of(&host);
+            findings.clock(&ClockOffset {
+                offset_ms,
+                uncertainty_ms: 1.0,
+            });
+            findings.into_list().first().map(|finding| finding.unfit)
+        };
+        let found = [-7.2e6, -1e5, 10.0, 7.2e6].map(is_unfit);
+        assert_eq!(found, [Some(true), Some(false), None, Some(false)]);
     }
 }

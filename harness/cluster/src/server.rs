@@ -1,7 +1,7 @@
 //! A running `synod probe serve` of a host: questions go there, answers come back.
 
 use std::process::Stdio;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use synod_records::host::ClockOffset;
@@ -107,9 +107,10 @@ impl Server {
     pub async fn clock(&mut self) -> anyhow::Result<ClockOffset> {
         let mut best: Option<ClockOffset> = None;
         for _ in 0..CLOCK_EXCHANGES {
-            let before = unix_ms()?;
+            let (before, began) = (unix_ms()?, Instant::now());
             let answer = self.ask(&Question::Clock).await?;
-            let after = unix_ms()?;
+            // By the wall clock, an exchange during which it was set back would be the best one.
+            let after = before + began.elapsed().as_secs_f64() * 1e3;
             let Answer::Clock { unix_ns } = answer else {
                 return Err(self.surprise(&answer));
             };
