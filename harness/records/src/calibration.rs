@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use synod_process::environment::{Calibrated, Environment};
+use synod_process::utc::unix_seconds_now;
 
 use crate::generator::Lateness;
 use crate::machine_use::MachineUse;
@@ -197,7 +198,9 @@ impl Calibration {
         let all = folders.filter_map(|folder| Calibration::read(&folder.path()).ok()?);
         let fitting = all.filter(|calibration| calibration.machine.is_same_machine(machine));
         let summaries = fitting.filter_map(|calibration| calibration.summary());
-        summaries.max_by_key(|summary| summary.unix_time_s)
+        // One that was made while the clock was ahead would hide all that were made since.
+        let now = unix_seconds_now();
+        summaries.max_by_key(|summary| (summary.unix_time_s <= now, summary.unix_time_s))
     }
 
     /// What results keep of it. `None` if a part is missing, or a fault was planted.
@@ -261,7 +264,7 @@ mod tests {
         let results = tempfile::tempdir().unwrap();
         let newest = || Calibration::newest(results.path(), &Environment::default());
         assert!(newest().is_none());
-        let changes: [fn(&mut Calibration); 7] = [
+        let changes: [fn(&mut Calibration); 8] = [
             |_| (),
             |_| (),
             |it| it.planted = true,
@@ -269,6 +272,7 @@ mod tests {
             |it| it.cores = None,
             |it| it.machine.cpu_quota_cores = Some(0.5),
             |it| it.schema_version = 99,
+            |it| it.unix_time_s = u64::MAX,
         ];
         for (change, time) in changes.iter().zip(1..) {
             let mut calibration = complete(time);
