@@ -145,7 +145,11 @@ impl ClientLoop {
             shared.written.borrow_mut().push(written);
         }
         let counters = named(self.client.counters());
-        self.client.close().await;
+        match result {
+            Ok(()) => shared.close_later(self.client.close()),
+            // Left open, it would keep sending its unanswered commands.
+            Err(_) => self.client.close().await,
+        }
         ClientEnd {
             account: ClientAccount {
                 tag: self.tag,

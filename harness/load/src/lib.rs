@@ -35,6 +35,7 @@ pub mod workload;
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -45,7 +46,7 @@ use synod_process::output::say;
 use synod_process::{parent, toml_file};
 use synod_records::load_file::{LoadFile, Target};
 use synod_records::load_result::{Event, LoadResult, Phase};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 use coordinator::Coordinator;
 use pace::Pacer;
@@ -61,6 +62,9 @@ const END_POLL: Duration = Duration::from_millis(100);
 
 /// How long before its window a load announces it. In that time, the run can look at some thousand processes.
 const WINDOW_NOTICE: Duration = Duration::from_millis(100);
+
+/// How long clients stay after the last reply. That is usually enough for the run to read what the replicas have counted.
+const CLOSING_PAUSE: Duration = Duration::from_millis(100);
 
 /// What all clients of the process share. One thread, so no locks.
 pub struct Shared {
@@ -78,6 +82,8 @@ pub struct Shared {
     pub log: RefCell<operation_log::OperationLog>,
     /// What clients wrote whose server cannot be checked in another way.
     pub written: RefCell<Vec<redis::Written>>,
+    /// Each closes a client that has finished.
+    closings: RefCell<Vec<Pin<Box<dyn Future<Output = ()>>>>>,
 }
 
 impl Shared {
@@ -96,6 +102,7 @@ impl Shared {
             outstanding: Cell::new(0),
             log: RefCell::default(),
             written: RefCell::default(),
+            closings: RefCell::default(),
         })
     }
 
@@ -109,6 +116,21 @@ impl Shared {
             tokio::time::sleep(END_POLL).await;
         }
         self.recorder.borrow().end_ns()
+    }
+
+    /// Puts off the closing of a client until all of this process have finished. Thousands that leave would delay the last measured commands of the
+    /// others, and be counted as work of the window.
+    pub fn close_later(&self, closing: impl Future<Output = ()> + 'static) {
+        self.closings.borrow_mut().push(Box::pin(closing));
+    }
+
+    async fn close_clients(&self) {
+        tokio::time::sleep(CLOSING_PAUSE).await;
+        let mut closings = JoinSet::new();
+        for closing in self.closings.take() {
+            closings.spawn_local(closing);
+        }
+        closings.join_all().await;
     }
 }
 
@@ -224,6 +246,7 @@ pub async fn run_window(
     for task in loops {
         ends.push(task.await.context("a client task panicked")?);
     }
+    shared.close_clients().await;
     progress.abort();
     shared.recorder.borrow_mut().finish()?;
     publish::write_files(out, &shared.recorder.borrow(), unix_seconds)?;

@@ -83,7 +83,8 @@ impl<T: Target> ClientLoop<T> {
                 (result, Some(open_loop.finish(shared.ended_at_ns().await)))
             }
         };
-        let tally = self.tally;
+        let (tally, target) = (self.tally, self.target);
+        shared.close_later(async move { drop(target) });
         let error = result.err().map(|error| error.to_string()).or(tally.error);
         ClientEnd {
             account: ClientAccount {

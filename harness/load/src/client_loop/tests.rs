@@ -96,10 +96,16 @@ async fn play(mix: Option<Mix>, reply: &'static [u8]) -> Result<(u64, u64, u64),
         end = ClientLoop::new(&file, 0, client).run(Rc::clone(&shared)) => end,
         Err(error) = shared.pacer.run() => panic!("{error}"),
     };
-    match end.error {
-        Some(error) => Err(error),
-        None => Ok(replica.await.unwrap()),
+    if let Some(error) = end.error {
+        return Err(error);
     }
+    tokio::time::sleep(SILENCE).await;
+    assert!(
+        !replica.is_finished(),
+        "the session is closed while others may be measured"
+    );
+    shared.close_clients().await;
+    Ok(replica.await.unwrap())
 }
 
 async fn answer_in_bursts(
