@@ -17,7 +17,7 @@ synod_engine::define_metrics! {
 /// Since the process began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// User and system time, to a tick of the kernel.
+    /// User and system time, to a tick of the kernel. That of children counts when they have ended: Redis rewrites its log in one.
     pub cpu_us: u64,
     /// Sent to the disk, or on its way there from the page cache. `None` where the kernel does not tell.
     pub disk_bytes_written: Option<u64>,
@@ -27,8 +27,9 @@ impl Usage {
     pub fn of(process: Pid) -> anyhow::Result<Usage> {
         let pid = process.as_raw_nonzero().get();
         let stat = Stat::of(pid).with_context(|| format!("process {pid} has ended"))?;
+        let ticks = stat.cpu_ticks + stat.children_ticks;
         Ok(Usage {
-            cpu_us: stat.cpu_ticks * 1_000_000 / rustix::param::clock_ticks_per_second(),
+            cpu_us: ticks * 1_000_000 / rustix::param::clock_ticks_per_second(),
             disk_bytes_written: written_bytes(&format!("/proc/{pid}/io")),
         })
     }
@@ -60,6 +61,9 @@ pub fn memory_bytes(process: u32) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read;
+    use std::process::{Command, Stdio};
+
     use super::*;
 
     #[test]
@@ -70,5 +74,20 @@ mod tests {
         assert_eq!(written_bytes(&path), Some(4_096));
         drop(file);
         assert_eq!(written_bytes(&path), None);
+    }
+
+    #[test]
+    fn the_time_of_children_that_have_ended_counts() {
+        // The child works until the kernel has charged it ten ticks.
+        let script = "(until read -r s < /proc/self/stat; set -- $s; [ $((${14} + ${15})) -ge 10 ]; do :; done); echo; read -r x";
+        let mut shell = Command::new("sh");
+        shell.args(["-c", script]).stdin(Stdio::piped());
+        let mut parent = shell.stdout(Stdio::piped()).spawn().unwrap();
+        let said = parent.stdout.as_mut().unwrap();
+        said.read_exact(&mut [0]).unwrap();
+        let usage = Usage::of(Pid::from_child(&parent)).unwrap();
+        parent.wait().unwrap();
+        let ticks = usage.cpu_us * rustix::param::clock_ticks_per_second() / 1_000_000;
+        assert!(ticks >= 10, "{ticks}");
     }
 }

@@ -9,8 +9,7 @@ use super::{
 use crate::program;
 use crate::system::System;
 
-pub const SETTINGS: &str =
-    "one server, no replication; appendonly yes, appendfsync always, no snapshots; else defaults";
+pub const SETTINGS: &str = "one server, no replication; appendonly yes, appendfsync always, no snapshots; else defaults, by which it rewrites its log when that has doubled";
 pub const EQUALITY: &[Condition] = &[
     (
         DURABILITY,
