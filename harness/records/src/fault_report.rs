@@ -36,7 +36,7 @@ pub struct FaultReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_ms: Option<f64>,
     /// The time from its beginning until throughput and p99 were back at 90 % of what they were before the first fault, for
-    /// good. Absent if that did not happen before the next fault or the end.
+    /// good. A p99 may be a millisecond higher in any case. Absent if that did not happen before the next fault or the end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered_after_ms: Option<u64>,
     /// The same for the throughput alone, in older results.
@@ -74,7 +74,7 @@ impl FaultReport {
     pub fn recovery(&self) -> String {
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
         match (self.recovered_after_ms, self.full_after_ms) {
-            (Some(ms), _) => format!("throughput and p99 back at 90 % after {}", seconds(ms)),
+            (Some(ms), _) => format!("throughput and p99 back after {}", seconds(ms)),
             (None, Some(ms)) => format!("full throughput after {}", seconds(ms)),
             (None, None) if self.fault.is_empty() => String::new(),
             (None, None) if self.unjudged => {

@@ -8,6 +8,8 @@ use synod_records::timeline::Timeline;
 const INTERVAL_NS: u64 = INTERVAL_MS * 1_000_000;
 /// Throughput is back at this share of what was usual before the first fault, the p99 at its inverse.
 const BACK_MIN: f64 = 0.9;
+/// A p99 that is higher by less than this is back in any case. Under a light load, it moves that much by itself.
+const P99_SLACK_US: f64 = 1_000.0;
 /// Below this share the service has broken down again, and has not been back.
 const BROKEN_MAX: f64 = 0.5;
 /// A service that needs longer after the end of a fault has not withstood it.
@@ -147,10 +149,12 @@ impl Service<'_> {
         let p99_us = &self.p99_us[..count];
         // A p99 of 100 ms jumps by itself: what a stretch had before any fault is usual.
         let seen = p99_us.windows(intervals).map(median_p99);
+        let usual_us = median_p99(p99_us);
+        let allowed_us = (usual_us / BACK_MIN).max(usual_us + P99_SLACK_US);
         Some(Usual {
             intervals,
             acknowledged: each * intervals as f64,
-            p99_us: seen.fold(median_p99(p99_us) / BACK_MIN, f64::max),
+            p99_us: seen.fold(allowed_us, f64::max),
         })
     }
 
@@ -286,6 +290,19 @@ mod tests {
         attribute(&mut faults, &stalls, &timeline(&acknowledged, 40..50), None);
         // The median of half a second is as before when three of its five intervals are.
         assert_eq!(faults[0].recovered_after_ms, Some(3_800));
+    }
+
+    #[test]
+    fn a_p99_that_is_a_little_higher_is_back() {
+        let mut acknowledged = vec![100; 80];
+        acknowledged[10..13].fill(0);
+        let mut timeline = timeline(&acknowledged, 0..0);
+        for interval in &mut timeline.intervals[13..40] {
+            interval.p99_us += 500.0;
+        }
+        let mut faults = [fault(1_000)];
+        attribute(&mut faults, &[], &timeline, None);
+        assert_eq!(faults[0].recovered_after_ms, Some(300));
     }
 
     #[test]
