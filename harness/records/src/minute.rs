@@ -20,7 +20,7 @@ pub struct Minute {
 pub struct Taken {
     /// The id of the replica.
     pub replica: u8,
-    /// Its resident memory; 0 while it was down.
+    /// Its resident memory; 0 while it was down, and for servers of other projects.
     pub memory_bytes: u64,
     /// The disk space of its data directory.
     pub disk_bytes: u64,

@@ -142,13 +142,13 @@ pub struct RunResult {
     /// Present if nothing was answered while the host of a virtual machine took back free memory, and that machine is the only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host_stalls: Option<HostStalls>,
-    /// Syncs of all replicas together.
+    /// Syncs of all replicas together. Servers of other projects are not asked, and have 0.
     #[serde(default)]
     pub syncs: u64,
     /// How many commands one sync of one replica carried on average.
     #[serde(default)]
     pub commands_per_sync: f64,
-    /// Elections in the measured window.
+    /// Elections in the measured window. Servers of other projects are not asked, and have 0.
     #[serde(default)]
     pub elections: u64,
     /// Bytes that all replicas together wrote, by the kernel's count.
