@@ -11,7 +11,7 @@ use socket2::{SockRef, TcpKeepalive};
 use synod_node::certificate_watch;
 use synod_node::certificates::Certificates;
 use synod_node::choices::Consistency;
-use synod_node::client_failure::failed;
+use synod_node::client_failure::{failed, service_failed};
 use synod_process::failure::usage;
 use synod_process::tcp_port::{BACKLOG, TcpPort, bind, unbound};
 use synod_process::{input, log, open_files};
@@ -82,7 +82,7 @@ pub async fn run(options: Options, stop: impl Future<Output = ()>) -> anyhow::Re
         outstanding_max: OUTSTANDING_MAX,
         ..options.cluster
     };
-    let cluster = Cluster::open(config).map_err(failed)?;
+    let cluster = Cluster::open(config).map_err(service_failed)?;
     certificate_watch::start(options.certificates, cluster.renewal())?;
     let connections_max = open_files::fit_connections(options.connections_max);
     let gateway = Arc::new(Gateway {

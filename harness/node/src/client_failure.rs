@@ -10,10 +10,6 @@ pub fn explained(error: ClientError, words: &str) -> anyhow::Error {
         ClientError::Transport(TransportError::Bind { source, .. }) => {
             usage_unless_passing(&source, words)
         }
-        // A clock that is behind after a boot is usually set a little later.
-        ClientError::Transport(TransportError::Identity(IdentityError::NotYet { .. })) => {
-            anyhow::anyhow!("{words}")
-        }
         ClientError::Transport(_)
         | ClientError::NoReplicas
         | ClientError::NoOutstanding
@@ -39,6 +35,16 @@ pub fn failed(error: ClientError) -> anyhow::Error {
     explained(error, &words)
 }
 
+/// The same for a client that a service manager starts. A clock that is behind after a boot is usually set a little later, so it has to try again.
+pub fn service_failed(error: ClientError) -> anyhow::Error {
+    match error {
+        ClientError::Transport(TransportError::Identity(IdentityError::NotYet { .. })) => {
+            error.into()
+        }
+        error => failed(error),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use synod_process::failure::exit_code;
@@ -46,11 +52,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_is_behind_does_not_keep_a_client_from_being_restarted() {
-        let early = IdentityError::NotYet {
-            certificate: "client.pem".into(),
-            in_s: 60,
+    fn a_clock_that_is_behind_does_not_keep_a_service_from_being_restarted() {
+        let early = || {
+            let certificate = "client.pem".into();
+            ClientError::Transport(
+                IdentityError::NotYet {
+                    certificate,
+                    in_s: 60,
+                }
+                .into(),
+            )
         };
-        assert_eq!(exit_code(&failed(ClientError::Transport(early.into()))), 1);
+        assert_eq!(exit_code(&service_failed(early())), 1);
+        // For `synod client get`, 1 means that there is no such key.
+        assert_eq!(exit_code(&failed(early())), 2);
     }
 }
